@@ -24,7 +24,7 @@ use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
 
 /// How long to wait when the process has no file descriptor left for a connection.
-const NO_DESCRIPTORS_WAIT: Duration = Duration::from_millis(200);
+pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 /// How many refused connections are kept open for a while; more are closed at once.
 const HELD_MAX: usize = 1_000;
 
@@ -211,6 +211,9 @@ fn bind_unix(path: &Path) -> io::Result<StdUnixListener> {
     Ok(listener)
 }
 
+/// Serves a connected stream as if it had been accepted, or closes it if the broker has stopped.
+pub type Attacher = Arc<dyn Fn(Socket, Peer) + Send + Sync>;
+
 /// What every connection of a broker shares, and the means to end them all.
 #[derive(Debug)]
 pub struct Gate<S> {
@@ -287,6 +290,17 @@ impl<S: Service> Gate<S> {
         serve(&self.shared, socket, peer, None);
     }
 
+    /// A handle for [`Gate::attach`] that tasks can own. It does not delay [`Gate::close`].
+    #[must_use]
+    pub fn attacher(&self) -> Attacher {
+        let shared = Arc::downgrade(&self.shared);
+        Arc::new(move |socket, peer| {
+            if let Some(shared) = shared.upgrade() {
+                serve(&shared, socket, peer, None);
+            }
+        })
+    }
+
     /// Closes the listeners, answers what has been read, and ends every connection; waits for that no
     /// longer than `patience`.
     pub async fn close(mut self, patience: Duration) {
@@ -309,7 +323,7 @@ async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener
             },
             Err(error) => {
                 warn!(listener = listener.name(), "cannot accept a connection: {error}");
-                shared.clock.0.wait(NO_DESCRIPTORS_WAIT).await;
+                shared.clock.0.wait(ACCEPT_BACKOFF).await;
             }
         }
     }

@@ -1,0 +1,250 @@
+//! An HTTP client with one request per connection. It follows no redirects, so that only the configuration decides which hosts
+//! this process contacts.
+
+use std::error::Error as _;
+use std::future::pending;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Body as _, Incoming};
+use hyper::client::conn::http1;
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, LOCATION, TRANSFER_ENCODING, USER_AGENT};
+use hyper::{Request, Response};
+use hyper_util::rt::TokioIo;
+use klamm_types::{Clock, print_duration};
+use thiserror::Error;
+use tokio::net::TcpStream;
+
+use super::Url;
+use super::server::Stream;
+use crate::tls::TlsClient;
+
+/// Covers everything from connecting to the end of the response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Clone, Copy)]
+pub struct Question<'a> {
+    pub method: &'a str,
+    /// Appended to the URL's path. Percent-encoded, with the query; empty or beginning with `/`.
+    pub path: &'a str,
+    /// Headers besides `Host`, `User-Agent`, `Connection` and `Content-Length`.
+    pub fields: &'a [(&'a str, &'a str)],
+    pub body: &'a [u8],
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Answered {
+    pub status: u16,
+    /// The target of a redirect.
+    pub location: String,
+    pub body: Vec<u8>,
+}
+
+#[derive(Debug, Error)]
+pub enum HttpError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("invalid HTTP request: {0}")]
+    InvalidRequest(#[from] hyper::http::Error),
+    #[error("the URL needs TLS, but TLS is not configured")]
+    TlsNotConfigured,
+    #[error("the server does not speak HTTP")]
+    NotHttp,
+    #[error("the server responded with status {0}")]
+    Status(u16),
+    #[error(
+        "the server responded with status {status}, a redirect to {location:?}, which klamm does not follow"
+    )]
+    Redirect { status: u16, location: String },
+    #[error("the response is longer than {0} bytes")]
+    TooLong(usize),
+    #[error("the response ended too early")]
+    Truncated,
+    #[error("the request timed out after {}", print_duration(TIMEOUT))]
+    TimedOut,
+}
+
+impl From<hyper::Error> for HttpError {
+    fn from(error: hyper::Error) -> Self {
+        match error.source().and_then(|source| source.downcast_ref::<io::Error>()) {
+            Some(cause) if cause.kind() != io::ErrorKind::UnexpectedEof => {
+                Self::Io(io::Error::new(cause.kind(), cause.to_string()))
+            }
+            _ if error.is_parse() => Self::NotHttp,
+            _ => Self::Truncated,
+        }
+    }
+}
+
+impl Url {
+    /// Fetches a JSON document of at most `bytes_max`. Any status but 200 is an error.
+    pub async fn get(
+        &self,
+        tls: Option<&Arc<TlsClient>>,
+        bytes_max: usize,
+        clock: &dyn Clock,
+    ) -> Result<Vec<u8>, HttpError> {
+        let request =
+            Question { method: "GET", path: "", fields: &[("Accept", "application/json")], body: b"" };
+        match self.ask(&request, tls, bytes_max, clock).await? {
+            Answered { status: 200, body, .. } => Ok(body),
+            Answered { status: status @ 300..=399, location, .. } => {
+                Err(HttpError::Redirect { status, location })
+            }
+            Answered { status, .. } => Err(HttpError::Status(status)),
+        }
+    }
+
+    /// Sends a request and returns the response, whatever its status. `tls` is used for `https` only.
+    pub async fn ask(
+        &self,
+        request: &Question<'_>,
+        tls: Option<&Arc<TlsClient>>,
+        bytes_max: usize,
+        clock: &dyn Clock,
+    ) -> Result<Answered, HttpError> {
+        let request = self.build(request)?;
+        tokio::select! {
+            response = async { exchange(self.connect(tls).await?, request, bytes_max).await } => response,
+            () = clock.wait(TIMEOUT) => Err(HttpError::TimedOut),
+        }
+    }
+
+    fn build(&self, request: &Question<'_>) -> Result<Request<Full<Bytes>>, HttpError> {
+        let target = match request.path {
+            "" => self.path.clone(),
+            path => self.path.trim_end_matches('/').to_owned() + path,
+        };
+        let mut builder = Request::builder().method(request.method).uri(target);
+        builder =
+            builder.header(HOST, self.authority()).header(USER_AGENT, "klamm").header(CONNECTION, "close");
+        for (name, value) in request.fields {
+            builder = builder.header(*name, *value);
+        }
+        Ok(builder.body(Full::new(Bytes::copy_from_slice(request.body)))?)
+    }
+
+    async fn connect(&self, tls: Option<&Arc<TlsClient>>) -> Result<Box<dyn Stream>, HttpError> {
+        let tls = self.has_tls.then(|| tls.ok_or(HttpError::TlsNotConfigured)).transpose()?;
+        let tcp = TcpStream::connect((self.host.as_str(), self.port)).await?;
+        Ok(match tls {
+            Some(tls) => Box::new(tls.connect(&self.host, tcp).await?),
+            None => Box::new(tcp),
+        })
+    }
+}
+
+async fn exchange(
+    stream: Box<dyn Stream>,
+    request: Request<Full<Bytes>>,
+    bytes_max: usize,
+) -> Result<Answered, HttpError> {
+    let (mut sender, connection) =
+        http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
+    let response = sender.send_request(request);
+    tokio::select! {
+        biased;
+        response = async { read(response.await?, bytes_max).await } => response,
+        // After a clean end, the rest of the response is waiting to be read.
+        error = async { match connection.await { Err(error) => error, Ok(()) => pending().await } } => Err(error.into()),
+    }
+}
+
+async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<Answered, HttpError> {
+    let (head, mut incoming) = response.into_parts();
+    let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let mut response =
+        Answered { status: head.status.as_u16(), location: location.to_owned(), body: Vec::new() };
+    if head.status.is_redirection() {
+        return Ok(response);
+    }
+    if incoming.size_hint().lower() > bytes_max as u64 {
+        return Err(HttpError::TooLong(bytes_max));
+    }
+    let ends_at_close =
+        !head.headers.contains_key(CONTENT_LENGTH) && !head.headers.contains_key(TRANSFER_ENCODING);
+    while let Some(frame) = incoming.frame().await {
+        let data = match frame.map_err(HttpError::from) {
+            Ok(frame) => frame.into_data().unwrap_or_default(),
+            // Some servers close the connection without TLS's close_notify.
+            Err(HttpError::Truncated) if ends_at_close => break,
+            Err(error) => return Err(error),
+        };
+        if response.body.len() + data.len() > bytes_max {
+            return Err(HttpError::TooLong(bytes_max));
+        }
+        response.body.extend_from_slice(&data);
+    }
+    Ok(response)
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_types::SystemClock;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    const BYTES_MAX: usize = 1 << 20;
+
+    /// Fetches from a server that writes `response` in pieces of `piece` bytes.
+    async fn fetch(response: &str, piece: usize) -> Result<String, String> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url: Url = format!("http://{}/keys", listener.local_addr().unwrap()).parse().unwrap();
+        let response = response.replace('\n', "\r\n").into_bytes();
+        let server = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            assert!(request.starts_with(b"GET /keys HTTP/1.1\r\nHost: 127.0.0.1:"), "{request:?}");
+            for piece in response.chunks(piece) {
+                // The client may close early.
+                if stream.write_all(piece).await.is_err() {
+                    break;
+                }
+            }
+        });
+        let got = url.get(None, BYTES_MAX, &*SystemClock::new()).await;
+        server.await.unwrap();
+        got.map(|document| String::from_utf8(document).unwrap()).map_err(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn a_body_is_read_in_every_framing() {
+        for response in [
+            "HTTP/1.1 200 OK\ncontent-length: 5\n\nhello and more",
+            "HTTP/1.1 200 OK\nTransfer-Encoding: chunked\n\n2\nhe\n3;x=y\nllo\n0\n\n",
+            "HTTP/1.0 200 OK\n\nhello",
+        ] {
+            for piece in [1, 7, 1_000] {
+                assert_eq!(fetch(response, piece).await.unwrap(), "hello", "{response}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn bad_responses_are_reported() {
+        let filler = "x".repeat(BYTES_MAX * 2);
+        let long = format!("HTTP/1.1 200 OK\n\n{filler}");
+        let long_chunk = format!("HTTP/1.1 200 OK\nTransfer-Encoding: chunked\n\nffffffff\n{filler}");
+        for (response, word) in [
+            ("HTTP/1.1 404 Not Found\n\n", "status 404"),
+            ("HTTP/1.1 302 Found\nLocation: http://elsewhere/\n\n", "http://elsewhere/"),
+            ("SSH-2.0-x\n", "does not speak HTTP"),
+            ("HTTP/1.1 200 OK\ncontent-length: 50\n\nhello", "too early"),
+            ("HTTP/1.1 200 OK\ncontent-length: 5000000000\n\n", "longer"),
+            (long_chunk.as_str(), "longer"),
+            (long.as_str(), "longer"),
+            ("", "too early"),
+        ] {
+            let error = fetch(response, 100_000).await.unwrap_err();
+            assert!(error.contains(word), "{word}: {error}");
+        }
+    }
+}
