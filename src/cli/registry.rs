@@ -2,15 +2,18 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, Signals, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, Cluster};
 use klamm_config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
 use klamm_net::tls::TlsServer;
-use klamm_registry::{GROUP, RegistryOptions, RunningRegistry, TOPIC};
+use klamm_registry::supervised::{self, protocol::SUPERVISED_VARIABLE};
+use klamm_registry::{Authenticator, ClusterAuthenticator, GROUP, RegistryOptions, RunningRegistry, TOPIC};
 use tokio::net::TcpListener;
 
 /// Keep schemas of records: a registry that Confluent's clients know
@@ -60,6 +63,9 @@ pub struct Args {
 /// Where no broker answers, the address cannot be listened at, or the topic cannot be used.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     klamm_observe::log_to_stderr("info");
+    if std::env::var_os(SUPERVISED_VARIABLE).is_some() {
+        return run_supervised();
+    }
     let tls = args.certificate.as_ref().map(|file| tls(file, args.key.as_ref())).transpose()?;
     if args.login && matches!(args.connection.target()?, Target::Dir(_)) {
         return Err(usage(
@@ -71,8 +77,21 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         .for_writing(output, async |cluster, output| serve(args, cluster, logins, tls, output).await)
 }
 
-/// Those that share a topic elect who writes to it.
-pub(crate) fn group(topic: &str) -> String {
+/// Runs as the child process of `serve --registry`.
+fn run_supervised() -> anyhow::Result<Exit> {
+    // Linux names a process that was started through /proc/self/exe "exe".
+    let _ = std::fs::write("/proc/self/comm", "klamm-registry");
+    let runtime = Runtime::new(std::thread::available_parallelism().map_or(2, usize::from))?;
+    let outcome = runtime.block_on(async {
+        let mut signals = Signals::all()?;
+        supervised::run(async { while signals.next_of_service().await.is_none() {} }).await
+    });
+    runtime.shutdown_timeout(Duration::ZERO);
+    Ok(if outcome? { Exit::Done } else { Exit::Failed })
+}
+
+/// Registries that share a topic elect their leader in this group.
+fn group(topic: &str) -> String {
     if topic == TOPIC { GROUP.to_owned() } else { format!("{GROUP}-{topic}") }
 }
 
@@ -114,9 +133,17 @@ async fn serve(
         );
     }
     let scheme = if tls.is_some() { "https" } else { "http" };
+    let authenticator = logins.map(|config| -> Arc<dyn Authenticator> {
+        Arc::new(ClusterAuthenticator {
+            config,
+            bootstrap: cluster.bootstrap().clone(),
+            topic: args.topic.clone(),
+        })
+    });
     let options = RegistryOptions {
+        forwarding_tls: cluster.options().tls.clone(),
         cluster,
-        logins,
+        authenticator,
         tls,
         host: args.advertise.clone(),
         topic: args.topic.clone(),

@@ -1,4 +1,4 @@
-//! Threads that parse and compare schemas, with more stack than others have. They come when there is work and go when there is none.
+//! Threads that parse and compare schemas, with larger stacks than usual. They are started on demand and exit when idle.
 
 use std::io;
 use std::sync::LazyLock;
@@ -8,7 +8,7 @@ use tokio::runtime::{Builder, Runtime};
 
 const THREADS_MAX: usize = 64;
 
-/// Only its threads for blocking work are used.
+/// Only its blocking pool is used.
 static POOL: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
     Builder::new_current_thread()
         .thread_name("schemas")
@@ -17,7 +17,6 @@ static POOL: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
         .build()
 });
 
-/// Does `work` on one of the threads.
 pub(super) async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
     Ok(POOL.as_ref().map_err(io::Error::other)?.spawn_blocking(work).await?)
 }

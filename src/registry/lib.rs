@@ -1,61 +1,61 @@
-//! The registry of schemas as a service: an HTTP API before the topic `_schemas` of any Kafka cluster.
+//! The schema registry as a service: an HTTP API in front of the `_schemas` topic of any Kafka cluster.
 //!
-//! What is answered is decided in `schemas::registry`; here are its log ([`log`]), the election of the process that writes
-//! ([`office`]), the users ([`users`]) and the connections ([`serve`]). A change is in the log, and read back from there, before
-//! anybody hears of it. Each process has all schemas in memory and answers questions itself; changes go to the one that writes.
+//! `klamm_schemas::registry` decides the responses; this crate adds the log, the leader election, authentication and HTTP. A
+//! change is written to the log and read back before it is acknowledged. Every process holds all schemas in memory and serves
+//! reads itself; changes are forwarded to the leader.
 
+mod api;
+mod auth;
 mod deep_stacks;
+mod election;
 mod log;
-mod office;
-mod serve;
+pub mod supervised;
 mod topic;
-mod users;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use klamm_client::{ClientConfig, ClientError, Cluster};
-use klamm_net::tls::TlsServer;
-use klamm_schemas::prefix;
-use klamm_schemas::registry::State;
+use api::Api;
+use auth::CachingAuthenticator;
+pub use auth::{
+    AuthResult, Authenticator, AuthorizationHeader, ClusterAuthenticator, Credentials, Permissions,
+};
+use election::{Election, Identity};
+use klamm_client::{ClientError, Cluster};
+use klamm_net::tls::{TlsClient, TlsError, TlsServer};
 use klamm_types::Boxed;
 use log::Log;
-use office::{Identity, Office};
-use parking_lot::RwLock;
-use serve::Service;
+use supervised::Parent;
 use thiserror::Error;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-use users::Users;
+pub use topic::consume;
 
-/// The topic where Confluent's registry keeps its schemas, too.
+/// The same topic as in Confluent's registry.
 pub const TOPIC: &str = "_schemas";
-/// The group in which the processes of one registry elect who writes; Confluent's name.
+/// The group in which the leader is elected; the same as in Confluent's registry.
 pub const GROUP: &str = "schema-registry";
 
-/// What a registry needs to know.
 pub struct RegistryOptions {
     pub cluster: Cluster,
-    /// How users of the cluster log in, where the registry asks them to.
-    pub logins: Option<ClientConfig>,
+    /// Without one, every client may read and change schemas.
+    pub authenticator: Option<Arc<dyn Authenticator>>,
     pub tls: Option<Arc<TlsServer>>,
-    /// Under which host name the others reach this process; else the address that it listens at, or the machine's name.
+    /// For forwarding changes to a leader that uses TLS.
+    pub forwarding_tls: Option<Arc<TlsClient>>,
+    /// The host name that other registries connect to. Defaults to the listening address, or to the machine's name for a wildcard.
     pub host: Option<String>,
     pub topic: String,
     pub group: String,
 }
 
-/// What keeps a change out of the topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Obstacle {
-    /// No record may be so long.
+pub enum WriteFailure {
     TooLarge,
-    /// The brokers did not acknowledge it in time.
-    Late,
+    TimedOut,
     Other,
 }
 
-/// Why a registry cannot work.
 #[derive(Debug, Error)]
 pub enum RegistryError {
     #[error(transparent)]
@@ -63,111 +63,88 @@ pub enum RegistryError {
     #[error("topic {topic} has {count} partitions; a registry needs one")]
     Partitions { topic: String, count: usize },
     #[error(
-        "topic {0} is not compacted, so that it would lose schemas: 'klamm configs set topic:{0} cleanup.policy=compact'"
+        "topic {0} is not compacted, so it would lose schemas: 'klamm configs set topic:{0} cleanup.policy=compact'"
     )]
     NotCompacted(String),
     #[error("cannot write to topic {topic}: {why}")]
-    Unwritable { topic: String, obstacle: Obstacle, why: String },
+    Unwritable { topic: String, failure: WriteFailure, why: String },
     #[error("cannot read topic {topic}: {why}")]
     Unreadable { topic: String, why: String },
+    #[error(transparent)]
+    Tls(#[from] TlsError),
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
-/// What the topic has said so far.
-type SharedState = Arc<RwLock<Arc<State>>>;
-
-/// The schemas, as of now at any time.
-#[derive(Clone)]
-pub struct Schemas(SharedState);
-
-impl Schemas {
-    /// Why a topic's key or value does not name one of its schemas, by its first bytes or a header.
-    #[must_use]
-    pub fn objection(
-        &self,
-        topic: &str,
-        is_key: bool,
-        bytes: &[u8],
-        header: Option<&[u8]>,
-    ) -> Option<String> {
-        let (part, subject) =
-            if is_key { ("key", format!("{topic}-key")) } else { ("value", format!("{topic}-value")) };
-        let Some((id, _)) = header.and_then(prefix::split).or_else(|| prefix::split(bytes)) else {
-            return Some(format!("the {part} names no schema"));
-        };
-        let is_known = self.0.read().has_schema(&subject, id);
-        (!is_known).then(|| format!("the {part} names schema {id}, which subject {subject} does not have"))
-    }
-}
-
-/// How others reach a listener: 0.0.0.0 would lead each of them to itself.
-fn reached_at(address: SocketAddr) -> String {
+/// A wildcard address would lead every other registry to itself.
+fn advertised_host(address: SocketAddr) -> String {
     let name = nix::unistd::gethostname().ok().and_then(|name| name.into_string().ok());
     name.filter(|_| address.ip().is_unspecified()).unwrap_or_else(|| address.ip().to_string())
 }
 
-/// A registry that answers.
 pub struct RunningRegistry {
     address: SocketAddr,
     tasks: JoinSet<()>,
-    office: Arc<Office>,
-    state: SharedState,
+    election: Arc<Election>,
 }
 
 impl RunningRegistry {
-    /// Reads the topic, and then answers at `listener`.
-    ///
-    /// # Errors
-    /// [`RegistryError`]: the topic cannot be read or written.
+    /// Reads the topic to its end, and then serves `listener`.
     pub fn start(
+        options: RegistryOptions,
+        listener: TcpListener,
+    ) -> Boxed<'static, Result<Self, RegistryError>> {
+        Self::start_under(None, String::new(), options, listener)
+    }
+
+    fn start_under(
+        parent: Option<Arc<Parent>>,
+        member_id: String,
         options: RegistryOptions,
         listener: TcpListener,
     ) -> Boxed<'static, Result<Self, RegistryError>> {
         Box::pin(async move {
             let address = listener.local_addr()?;
-            let RegistryOptions { cluster, logins, tls, host, topic, group } = options;
+            let RegistryOptions { cluster, authenticator, tls, forwarding_tls, host, topic, group } = options;
             topic::prepare(&cluster, &topic).await?;
             let mut tasks = JoinSet::new();
-            let (log, reading) = Log::open(&cluster, &topic).await?;
-            tasks.spawn(reading);
+            let (log, reader) = Log::open(&cluster, &topic, parent.clone()).await?;
+            tasks.spawn(reader);
             log.catch_up().await?;
             let identity = Identity {
-                host: host.unwrap_or_else(|| reached_at(address)),
+                host: host.unwrap_or_else(|| advertised_host(address)),
                 port: address.port(),
                 scheme: if tls.is_some() { "https" } else { "http" },
             };
-            let office = Arc::new(Office::new(identity));
-            tasks.spawn(Arc::clone(&office).run(cluster.clone(), group));
-            let users = logins.map(|config| Users::new(config, cluster.bootstrap().clone(), topic));
-            let turn = tokio::sync::Mutex::default();
-            let state = log.shared();
-            let service = Service { log, office: Arc::clone(&office), users, tls, cluster, turn };
-            tasks.spawn(Arc::new(service).accept(listener));
-            Ok(Self { address, tasks, office, state })
+            let election = Arc::new(Election::new(identity, parent));
+            tasks.spawn(Arc::clone(&election).run(cluster.clone(), group, member_id.as_str().into()));
+            let api = Api {
+                log,
+                election: Arc::clone(&election),
+                authenticator: authenticator
+                    .map(|inner| CachingAuthenticator::new(inner, Arc::clone(cluster.clock()))),
+                forwarding_tls,
+                cluster,
+                write_lock: tokio::sync::Mutex::default(),
+            };
+            tasks.spawn(api.serve(listener, tls));
+            Ok(Self { address, tasks, election })
         })
     }
 
-    /// Where it listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What it knows, for somebody in the same process.
-    #[must_use]
-    pub fn schemas(&self) -> Schemas {
-        Schemas(Arc::clone(&self.state))
-    }
-
-    /// Resolves when it has ended by itself, which is no good sign.
+    /// Resolves if one of its tasks ends, which only a failure causes.
     pub async fn failed(&mut self) {
         self.tasks.join_next().await;
     }
 
-    /// Ends it; another process may write at once.
+    /// Leaves the group, so that another process can become the leader immediately.
     pub async fn stop(mut self) {
-        self.office.leave().await;
+        self.election.leave().await;
         self.tasks.shutdown().await;
     }
 }

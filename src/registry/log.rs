@@ -1,38 +1,38 @@
-//! The schemas as their topic has them. One task reads the topic and brings the state up to date; whoever writes waits until
-//! what was written has been read.
+//! The schemas topic as a log. One task reads it and updates the state; a writer waits until its records have been read.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{
-    AppendError, Assignment, Cluster, Consumer, ConsumerOptions, Delivery, DeliveryCause, IsolationLevel,
-    NewRecord, Producer, ProducerOptions, Pulled, Reading, TopicHandle,
+    AppendError, Cluster, Consumer, Delivery, DeliveryCause, NewRecord, Producer, ProducerOptions, Pulled,
+    Reading, TopicHandle,
 };
 use klamm_protocol::ErrorCode;
 use klamm_schemas::registry::{Key, Record, State};
-use klamm_types::{TopicName, TopicPartition, Uuid};
 use parking_lot::{RwLock, RwLockReadGuard};
 use tokio::sync::{Mutex, mpsc, watch};
 
-use super::{Obstacle, RegistryError, deep_stacks};
+use crate::supervised::Parent;
+use crate::supervised::protocol::Call;
+use crate::{RegistryError, WriteFailure, deep_stacks, topic};
 
-/// Shorter than a session: whoever writes next finds what the one before has written.
-const WRITTEN_WITHIN: Duration = Duration::from_secs(7);
+/// Shorter than a group session, so that the next leader finds everything that this one has written.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// How long a decision may hold up a change.
-const GLANCE: Duration = Duration::from_millis(20);
+/// How long a decision may delay an update of the state.
+const SHORT_DECISION: Duration = Duration::from_millis(20);
 
-/// What the topic has said so far.
 pub(super) struct Log {
     cluster: Cluster,
     topic: String,
     state: Arc<RwLock<Arc<State>>>,
-    /// Shared by decisions in their first moments: a change waits for those, which costs less than a copy of the state.
-    glances: Arc<tokio::sync::RwLock<()>>,
-    /// The offset behind the last record that the state has, or why no more comes.
+    /// Held by each decision for up to [`SHORT_DECISION`]. An update waits for it, which is cheaper than copying the state.
+    short_decisions: Arc<tokio::sync::RwLock<()>>,
+    /// The offset after the last applied record, or why reading has failed.
     position: watch::Receiver<Result<i64, String>>,
     writer: Mutex<Writer>,
+    parent: Option<Arc<Parent>>,
 }
 
 struct Writer {
@@ -43,67 +43,56 @@ struct Writer {
 }
 
 impl Log {
-    /// Opens the topic; the task that comes with it reads it.
+    /// Also returns the task that reads the topic.
     pub(super) async fn open(
         cluster: &Cluster,
         topic: &str,
+        parent: Option<Arc<Parent>>,
     ) -> Result<(Self, impl Future<Output = ()> + Send + 'static + use<>), RegistryError> {
         let unreadable = |why: String| RegistryError::Unreadable { topic: topic.to_owned(), why };
-        let name = TopicName::new(topic).map_err(|error| unreadable(error.to_string()))?;
         let options = ProducerOptions {
             create_topics: false,
-            delivery_timeout: WRITTEN_WITHIN,
+            delivery_timeout: DELIVERY_TIMEOUT,
             ..ProducerOptions::default()
         };
         let started = Producer::start(cluster.clone(), options);
         let (mut producer, deliveries) = started.map_err(|error| unreadable(error.to_string()))?;
         let handle = producer.open_topic(topic).await?;
         let state = Arc::<RwLock<Arc<State>>>::default();
-        let (tell, position) = watch::channel(Ok(0));
-        let assignment = Assignment {
-            partition: TopicPartition { topic: name, partition: 0 },
-            topic_id: Uuid::ZERO,
-            start: 0,
-            start_epoch: None,
-            end: None,
-        };
-        let options = ConsumerOptions {
-            isolation: IsolationLevel::ReadUncommitted,
-            is_patient: true,
-            ..ConsumerOptions::default()
-        };
-        let consumer = Consumer::start(cluster, &options, vec![assignment]);
-        let glances = Arc::default();
-        let reading = read(consumer, Arc::clone(&state), Arc::clone(&glances), tell);
+        let (position_sender, position) = watch::channel(Ok(0));
+        let consumer = topic::consume(cluster, topic)?;
+        let short_decisions = Arc::default();
+        let reading = read(consumer, Arc::clone(&state), Arc::clone(&short_decisions), position_sender);
         let writer = Writer { producer, deliveries, topic: handle, written: 0 };
         let log = Self {
             cluster: cluster.clone(),
             topic: topic.to_owned(),
             state,
-            glances,
+            short_decisions,
             position,
             writer: Mutex::new(writer),
+            parent,
         };
         Ok((log, reading))
     }
 
-    /// What is known by now, for an answer that takes no time.
+    /// The current state. Updates wait for the guard, so it must be held only briefly.
     pub(super) fn state(&self) -> RwLockReadGuard<'_, Arc<State>> {
         self.state.read()
     }
 
-    /// Has `work` look at what is known by now. Where it compares schemas for long, it holds nobody up.
+    /// Runs `work` on a snapshot of the state, on a thread with a deep stack.
     pub(super) async fn examine<T: Send + 'static>(
         &self,
         work: impl FnOnce(&State) -> T + Send + 'static,
     ) -> std::io::Result<T> {
-        let glance = self.glances.read().await;
+        let guard = self.short_decisions.read().await;
         let state = Arc::clone(&self.state());
         let mut done = std::pin::pin!(deep_stacks::run(move || work(&state)));
         tokio::select! {
             biased;
             done = &mut done => return done,
-            () = self.cluster.clock().wait(GLANCE) => drop(glance),
+            () = self.cluster.clock().wait(SHORT_DECISION) => drop(guard),
         }
         done.await
     }
@@ -113,19 +102,33 @@ impl Log {
         self.position.borrow().as_ref().ok().copied()
     }
 
-    /// The state, for somebody who looks again and again.
-    pub(super) fn shared(&self) -> Arc<RwLock<Arc<State>>> {
-        Arc::clone(&self.state)
+    pub(super) fn topic(&self) -> &str {
+        &self.topic
     }
 
-    /// Waits until everything that is in the topic by now has been read.
+    /// Waits until the topic has been read to its current end.
     pub(super) async fn catch_up(&self) -> Result<(), RegistryError> {
         self.write(&[Record { key: Key::Noop, value: None }]).await
     }
 
-    /// Appends records, and waits until they have been read.
+    /// After the leader has made a change, lets a supervising broker accept records with the new schema immediately.
+    pub(super) async fn catch_up_for_parent(&self) {
+        if self.parent.is_some()
+            && let Err(error) = self.catch_up().await
+        {
+            tracing::debug!("cannot catch up with the schema registry leader: {error}");
+        }
+    }
+
+    /// Appends records, and waits until this process and a supervising broker have read them.
     pub(super) async fn write(&self, records: &[Record]) -> Result<(), RegistryError> {
         let end = self.append(records).await?;
+        self.wait_until_read(end).await?;
+        let Some(parent) = &self.parent else { return Ok(()) };
+        Ok(parent.call(&Call::AwaitOffset(end)).await?)
+    }
+
+    async fn wait_until_read(&self, end: i64) -> Result<(), RegistryError> {
         let mut position = self.position.clone();
         let reached =
             position.wait_for(|position| position.as_ref().map_or(true, |position| *position >= end)).await;
@@ -137,10 +140,10 @@ impl Log {
         Err(RegistryError::Unreadable { topic: self.topic.clone(), why })
     }
 
-    /// The offset behind the last of `records`.
+    /// Returns the offset after the last of `records`.
     async fn append(&self, records: &[Record]) -> Result<i64, RegistryError> {
         let unwritable =
-            |obstacle, why: String| RegistryError::Unwritable { topic: self.topic.clone(), obstacle, why };
+            |failure, why: String| RegistryError::Unwritable { topic: self.topic.clone(), failure, why };
         let mut writer = self.writer.lock().await;
         let Writer { producer, deliveries, topic, written } = &mut *writer;
         let timestamp_ms = self.cluster.clock().now_ms();
@@ -151,8 +154,8 @@ impl Log {
             let new = NewRecord { partition: Some(0), timestamp_ms, key: Some(&key), value };
             let appended = producer.append(*topic, new, &[], *written);
             appended.map_err(|error| match &error {
-                AppendError::TooLarge { .. } => unwritable(Obstacle::TooLarge, error.to_string()),
-                AppendError::NoSuchPartition { .. } => unwritable(Obstacle::Other, error.to_string()),
+                AppendError::TooLarge { .. } => unwritable(WriteFailure::TooLarge, error.to_string()),
+                AppendError::NoSuchPartition { .. } => unwritable(WriteFailure::Other, error.to_string()),
             })?;
             *written += 1;
         }
@@ -160,43 +163,43 @@ impl Log {
         let (mut left, mut end) = (records.len(), 0);
         while left > 0 {
             let Some(delivery) = deliveries.recv().await else {
-                return Err(unwritable(Obstacle::Other, "the registry stops".to_owned()));
+                return Err(unwritable(WriteFailure::Other, "the registry stops".to_owned()));
             };
             let own = delivery.tags.iter().filter(|tag| *tag >= first).count();
             if own == 0 {
-                // Of a request whose client has gone.
+                // Left over from a request whose client disconnected.
                 continue;
             }
             let delivered = delivery.outcome.map_err(|error| {
-                let obstacle = match &error.cause {
-                    DeliveryCause::GaveUp { .. } => Obstacle::Late,
-                    _ if error.code() == Some(ErrorCode::MessageTooLarge) => Obstacle::TooLarge,
-                    _ => Obstacle::Other,
+                let failure = match &error.cause {
+                    DeliveryCause::GaveUp { .. } => WriteFailure::TimedOut,
+                    _ if error.code() == Some(ErrorCode::MessageTooLarge) => WriteFailure::TooLarge,
+                    _ => WriteFailure::Other,
                 };
-                unwritable(obstacle, error.to_string())
+                unwritable(failure, error.to_string())
             })?;
             left = left.saturating_sub(own);
-            let behind = delivered.base_offset.unwrap_or(0) + i64::try_from(delivery.tags.len()).unwrap_or(0);
-            end = end.max(behind);
+            let next_offset =
+                delivered.base_offset.unwrap_or(0) + i64::try_from(delivery.tags.len()).unwrap_or(0);
+            end = end.max(next_offset);
         }
         Ok(end)
     }
 }
 
-/// Brings the state up to date for as long as it runs.
 async fn read(
     mut consumer: Consumer,
     state: Arc<RwLock<Arc<State>>>,
-    glances: Arc<tokio::sync::RwLock<()>>,
-    tell: watch::Sender<Result<i64, String>>,
+    short_decisions: Arc<tokio::sync::RwLock<()>>,
+    position_sender: watch::Sender<Result<i64, String>>,
 ) {
     let mut reading = Reading::default();
     while let Some(pulled) = consumer.next().await {
         match pulled {
             Pulled::Data(fetched) => {
-                let _alone = glances.write().await;
+                let _exclusive = short_decisions.write().await;
                 let mut changed = state.write();
-                // Copied only where a long decision looks at it at this moment.
+                // Copies the state only if a long decision still uses it.
                 let changing = Arc::make_mut(&mut changed);
                 let outcome = fetched.read(&mut reading, |_, record| {
                     changing.apply(record.key.unwrap_or_default(), record.value);
@@ -204,19 +207,19 @@ async fn read(
                 });
                 drop(changed);
                 if let Err((offset, error)) = outcome {
-                    tracing::error!("the schemas at offset {offset} cannot be read: {error}");
+                    tracing::error!("cannot read the schemas topic at offset {offset}: {error}");
                 }
-                drop(tell.send_replace(Ok(fetched.next_position().0)));
+                drop(position_sender.send_replace(Ok(fetched.next_position().0)));
             }
             Pulled::MadeAgain { .. } => {
-                tracing::warn!("the topic with the schemas was deleted and made again");
+                tracing::warn!("the schemas topic was deleted and recreated");
                 *state.write() = Arc::default();
-                drop(tell.send_replace(Ok(0)));
+                drop(position_sender.send_replace(Ok(0)));
             }
-            Pulled::Delayed(_, error) => tracing::warn!("the schemas cannot be read for now: {error}"),
+            Pulled::Delayed(_, error) => tracing::warn!("cannot read the schemas topic, retrying: {error}"),
             Pulled::Failed(_, error) => {
-                tracing::error!("the schemas cannot be read on: {error}");
-                drop(tell.send_replace(Err(error.to_string())));
+                tracing::error!("cannot read the schemas topic: {error}");
+                drop(position_sender.send_replace(Err(error.to_string())));
                 return;
             }
             _ => {}

@@ -1,19 +1,39 @@
-//! The topic that has the schemas: made where it is missing, and looked at where it is there.
+//! The schemas topic: created if it is missing, validated otherwise, and consumed.
 
-use klamm_client::{Cluster, Topics};
+use klamm_client::{Assignment, Cluster, Consumer, ConsumerOptions, IsolationLevel, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
+use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::{Obstacle, RegistryError};
+use super::{RegistryError, WriteFailure};
 
-/// As many replicas as Confluent's registry asks for, where there are so many brokers.
+/// Confluent's default. A smaller cluster gets one replica per broker.
 const REPLICAS: usize = 3;
 const TOPIC_RESOURCE: i8 = 2;
 
-/// Sees to it that the topic is there, has one partition, and loses nothing.
+/// Starts a consumer at the beginning of the topic. It waits through outages of the brokers.
+pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError> {
+    let name = TopicName::new(topic)
+        .map_err(|error| RegistryError::Unreadable { topic: topic.to_owned(), why: error.to_string() })?;
+    let assignment = Assignment {
+        partition: TopicPartition { topic: name, partition: 0 },
+        topic_id: Uuid::ZERO,
+        start: 0,
+        start_epoch: None,
+        end: None,
+    };
+    let options = ConsumerOptions {
+        isolation: IsolationLevel::ReadUncommitted,
+        is_patient: true,
+        ..ConsumerOptions::default()
+    };
+    Ok(Consumer::start(cluster, &options, vec![assignment]))
+}
+
+/// Ensures that the topic exists, has one partition, and is compacted.
 pub(super) async fn prepare(cluster: &Cluster, topic: &str) -> Result<(), RegistryError> {
     let names = [topic];
     let found = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
@@ -34,15 +54,15 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
         ..Default::default()
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = cluster.any(&request).await?;
-    // Who may not ask is not kept from reading.
+    let response = cluster.any(&request).await?;
+    // Without the DescribeConfigs permission there is no value, and the check is skipped.
     let policy =
-        answer.results.first().and_then(|result| result.configs.first()).and_then(|it| it.value.clone());
+        response.results.first().and_then(|result| result.configs.first()).and_then(|it| it.value.clone());
     match policy {
         Some(policy) if !policy.contains("compact") => Err(RegistryError::NotCompacted(topic.to_owned())),
         Some(policy) if policy.contains("delete") => {
             tracing::warn!(
-                "topic {topic} loses schemas by its retention: 'klamm configs set topic:{topic} cleanup.policy=compact'"
+                "topic {topic} loses schemas to retention: 'klamm configs set topic:{topic} cleanup.policy=compact'"
             );
             Ok(())
         }
@@ -53,25 +73,25 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
 async fn create(cluster: &Cluster, topic: &str, brokers: usize) -> Result<(), RegistryError> {
     let (name, value) = ("cleanup.policy".into(), Some("compact".into()));
     let compact = CreatableTopicConfig { name, value, ..Default::default() };
-    let wanted = CreatableTopic {
+    let creatable = CreatableTopic {
         name: topic.into(),
         num_partitions: 1,
         replication_factor: i16::try_from(brokers.clamp(1, REPLICAS)).unwrap_or(1),
         configs: vec![compact],
         ..Default::default()
     };
-    let request = CreateTopicsRequest { topics: vec![wanted], timeout_ms: 30_000, ..Default::default() };
-    let answer = cluster.change_topics(|_| request.clone()).await?;
-    let Some(made) = answer.topics.first() else { return Ok(()) };
-    match ErrorCode::from_wire(made.error_code) {
+    let request = CreateTopicsRequest { topics: vec![creatable], timeout_ms: 30_000, ..Default::default() };
+    let response = cluster.change_topics(|_| request.clone()).await?;
+    let Some(created) = response.topics.first() else { return Ok(()) };
+    match ErrorCode::from_wire(created.error_code) {
         // Another process was faster.
         ErrorCode::None | ErrorCode::TopicAlreadyExists => {
             cluster.forget_topic(topic);
             Ok(())
         }
         code => {
-            let why = made.error_message.as_deref().unwrap_or(code.message()).to_owned();
-            Err(RegistryError::Unwritable { topic: topic.to_owned(), obstacle: Obstacle::Other, why })
+            let why = created.error_message.as_deref().unwrap_or(code.message()).to_owned();
+            Err(RegistryError::Unwritable { topic: topic.to_owned(), failure: WriteFailure::Other, why })
         }
     }
 }

@@ -163,7 +163,7 @@ mod tests {
         let scrapes = Scrapes::new(bootstrap, options, Chosen::default());
         for _ in 0..2 {
             let page = scrapes.page(METRICS).await.unwrap();
-            assert!(page.status == 503 && page.text.starts_with("no broker answers"), "{page:?}");
+            assert!(page.status == 503 && page.text.starts_with("no broker is available"), "{page:?}");
         }
     }
 }

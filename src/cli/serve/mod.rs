@@ -18,7 +18,6 @@ use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
 
@@ -29,19 +28,19 @@ use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::saved;
 use klamm_config::{
-    BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, REGISTRY_URL, SecurityProtocol,
-    properties,
+    BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, SecurityProtocol, properties,
 };
+use klamm_node::embedded::{Holder, unwritable_partition};
+use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
-    AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, KnowSchemas,
-    NamedSchema, NodeOptions, OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
+    AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, NodeOptions,
+    OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
 };
-use klamm_registry::RunningRegistry;
 use klamm_storage::disk::return_large_allocations;
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
 
-use crate::embedded::{Holder, check_place, unwritable_partition};
+use crate::embedded::check_place;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
@@ -149,8 +148,7 @@ struct Own {
     /// What listeners say of TLS, by name.
     listeners: BTreeMap<String, ListenerTls>,
     topics: Vec<AskedTopic>,
-    /// Where schemas are kept, too.
-    registry: Option<String>,
+    registry: Option<RegistryConfig>,
     /// It stands in for one of Kafka's container images.
     is_for_image: bool,
     /// How long a command that holds a log directory may be silent.
@@ -168,10 +166,6 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (audit, audit_allowed) = (args.audit_log.take(), args.audit_allowed);
     let mut topics = std::mem::take(&mut args.topics.topics);
     let registry = args.registry.address.take();
-    if let Some(address) = registry.as_ref().filter(|address| !address.ends_with(":0")) {
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        args.settings.insert(0, (REGISTRY_URL.to_owned(), format!("{scheme}://{address}")));
-    }
     let (is_for_image, timeout) = (args.environment.environment, args.timeout);
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
@@ -182,6 +176,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tls = tls.map(|folder| own_tls(folder.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
+    let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
     let (config, warnings) = BrokerConfig::load(layers).map_err(|error| usage(error.to_string()))?;
     for warning in warnings {
         tracing::warn!("{warning}");
@@ -322,26 +317,24 @@ async fn serve(
         exit = signals.next() => return Ok(exit),
     };
     let audit = audit.and_then(|log| broker.write_audit(log));
-    let properties = own.tell_clients(&broker, output)?;
-    output.line(broker.ready())?;
-    let mut registry = own.keep_schemas(&broker, properties.as_deref(), output).await?;
-    if own.is_for_image {
-        environment::say_ready(broker.ready(), output)?;
-    }
-    output.flush_all()?;
-    supervisor::tell(supervisor::READY);
-    let exit = loop {
-        tokio::select! {
-            asked = signals.next_of_service() => match asked {
-                // Without a terminal that could have closed, it is a request to read files anew.
-                None if broker.renew_certificates() => {}
-                None => break Exit::Done,
-                Some(exit) => break exit,
-            },
-            request = holder.next() => holder.handle(request, &mut broker),
-            () = ended(&mut registry) => return Err(anyhow!("the registry of schemas has ended; the log lines above say why")),
-            () = broker.failed() => return Err(anyhow!("all log directories have failed; the next start will recover their logs")),
-        }
+    let mut registry = None;
+    let started = tokio::select! {
+        started = announce(&broker, own, &mut registry, output) => started.map(|()| None),
+        exit = signals.next() => Ok(Some(exit)),
+    };
+    let outcome = match started.transpose() {
+        Some(outcome) => outcome,
+        None => loop {
+            tokio::select! {
+                exit = signals.next_of_service() => match exit {
+                    // SIGHUP without a terminal reloads the certificates.
+                    None if broker.renew_certificates() => {}
+                    exit => break Ok(exit.unwrap_or(Exit::Done)),
+                },
+                request = holder.next() => holder.handle(request, &mut broker),
+                () = broker.failed() => return Err(anyhow!("all log directories have failed; the next start will recover their logs")),
+            }
+        },
     };
     supervisor::tell(supervisor::STOPPING);
     if let Some(registry) = registry {
@@ -350,27 +343,31 @@ async fn serve(
     tokio::select! {
         stopped = stop(broker, audit) => {
             stopped.context("the directory could not be marked clean; the next start will recover its logs")?;
-            Ok(exit)
         }
-        () = ignore(&mut signals) => Ok(exit),
+        () = ignore(&mut signals) => {}
     }
+    outcome
 }
 
-/// The registry's schemas, for the broker beside it.
-struct Known(klamm_registry::Schemas);
-
-impl KnowSchemas for Known {
-    fn objection(&self, named: &NamedSchema<'_>) -> Option<String> {
-        self.0.objection(named.topic, named.is_key, named.bytes, named.header)
+/// Starts the registry, if there is one, and prints the ready lines.
+async fn announce(
+    broker: &RunningNode,
+    own: &mut Own,
+    registry: &mut Option<SupervisedRegistry>,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    own.tell_clients(broker, output)?;
+    output.line(broker.ready())?;
+    if let Some(config) = own.registry.take() {
+        let registry = registry.insert(SupervisedRegistry::start(broker, config).await?);
+        output.line(format_args!("ready registry={}", registry.url()))?;
     }
-}
-
-/// Resolves when the registry has ended by itself; never where there is none.
-async fn ended(registry: &mut Option<RunningRegistry>) {
-    match registry {
-        Some(registry) => registry.failed().await,
-        None => std::future::pending().await,
+    if own.is_for_image {
+        environment::say_ready(broker.ready(), output)?;
     }
+    output.flush_all()?;
+    supervisor::tell(supervisor::READY);
+    Ok(())
 }
 
 /// Stops the broker, and then what hears of its last decisions.
@@ -405,43 +402,19 @@ async fn complete(broker: &mut RunningNode, own: &mut Own) -> anyhow::Result<()>
 }
 
 impl Own {
-    /// Starts the registry of schemas, where one is asked for.
-    async fn keep_schemas(
-        &self,
-        broker: &RunningNode,
-        properties: Option<&Path>,
-        output: &mut Output,
-    ) -> anyhow::Result<Option<RunningRegistry>> {
-        let Some(address) = &self.registry else { return Ok(None) };
-        let (has_tls, has_login) = (self.tls.is_some(), self.users.is_some());
-        let reached = Reached::of(broker, has_tls, has_login).ok_or_else(|| {
-            usage("'--registry' needs a listener that it can use itself: one without TLS and login, or those of --tls and --user")
-        })?;
-        let beside = registry::Beside {
-            broker: klamm_types::BrokerId(broker.ready().node),
-            bootstrap: &reached.bootstrap,
-            properties,
-            tls: self.listeners.get(&reached.listener).filter(|_| has_tls),
-            has_login,
-        };
-        let registry = registry::start(address, beside, output).await?;
-        broker.know_schemas_by(Arc::new(Known(registry.schemas())));
-        Ok(Some(registry))
-    }
-
-    /// Writes what clients need, and says where it is; returns the file for Java's clients and klamm.
-    fn tell_clients(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<Option<PathBuf>> {
+    /// Writes what clients need, and says where it is.
+    fn tell_clients(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
         let Some(reached) = Reached::of(broker, self.tls.is_some(), self.users.is_some()) else {
-            return Ok(None);
+            return Ok(());
         };
         let of_tls = |tls: &OwnTls| tls.for_clients(self.listeners.get(&reached.listener));
         let client = self.tls.as_ref().map(of_tls).transpose()?;
         let (files, needs) = match (&self.users, &self.tls) {
-            (None, None) => return Ok(None),
+            (None, None) => return Ok(()),
             (Some(users), tls) => {
                 let needs = if tls.is_some() { "TLS and a login" } else { "a login" };
                 // Why no login works has been said.
-                let Some(files) = users.tell_clients(&reached, client.as_ref())? else { return Ok(None) };
+                let Some(files) = users.tell_clients(&reached, client.as_ref())? else { return Ok(()) };
                 (files, needs)
             }
             (None, Some(_)) => {
@@ -459,7 +432,7 @@ impl Own {
                 ssl.truststore.location. Only the certificate is missing in these files: name it in {java} \
                 (ssl.keystore.location) and {librdkafka} (ssl.certificate.location, ssl.key.location)"
             ));
-            return Ok(Some(files.java));
+            return Ok(());
         }
         output.say(format_args!("clients need {needs}, and these files have all of it:"));
         output.say(format_args!("  klamm topics list -F {java}"));
@@ -470,7 +443,7 @@ impl Own {
         if self.tls.is_some() {
             output.say("on another machine, the last one needs the files that its ssl. lines name, too");
         }
-        Ok(Some(files.java))
+        Ok(())
     }
 }
 

@@ -26,6 +26,10 @@ pub(super) fn sections(text: &str) -> Vec<Section> {
     sections
 }
 
+pub(super) fn encode(label: &str, der: &[u8]) -> String {
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", STANDARD.encode(der))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -9,6 +9,7 @@ use klamm_security::certificate::Holder;
 use klamm_security::mapping::MappingRules;
 use rustls::{InconsistentKeys, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 
 use super::explained::HandshakeError;
 use super::stores::{self, Identity};
@@ -22,6 +23,7 @@ pub struct TlsServer {
     current: ArcSwap<Current>,
     /// How a certificate's name becomes a principal's; `None` with SASL, where a certificate names nobody.
     rules: Option<MappingRules>,
+    inlined: watch::Sender<ListenerTls>,
 }
 
 #[derive(Debug)]
@@ -29,13 +31,23 @@ struct Current {
     config: Arc<ServerConfig>,
     /// What the certificate says.
     holder: Holder,
+    inlined: ListenerTls,
 }
 
 impl TlsServer {
     /// Makes it of a listener's settings, whose files are read by `read`.
     pub fn new(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Self, TlsError> {
         let rules = tls.principal_rules.as_deref().map(MappingRules::parse).transpose()?;
-        Ok(Self { current: ArcSwap::from_pointee(configure(tls, read)?), rules })
+        let current = configure(tls, read)?;
+        let inlined = watch::Sender::new(current.inlined.clone());
+        Ok(Self { current: ArcSwap::from_pointee(current), rules, inlined })
+    }
+
+    /// The settings in effect, updated by each renewal. The key and the certificates are PEM text in place of files, so that
+    /// another process can serve exactly what this one has accepted.
+    #[must_use]
+    pub fn watch_settings(&self) -> watch::Receiver<ListenerTls> {
+        self.inlined.subscribe()
     }
 
     /// Greets with other certificates from now on. Connections that are there go on as they are.
@@ -44,7 +56,9 @@ impl TlsServer {
     /// As [`TlsServer::new`]; also where the new certificate names somebody else, or fewer hosts, and the settings do
     /// not allow that. Then nothing changes.
     pub fn renew(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<(), TlsError> {
-        self.current.store(Arc::new(self.successor(tls, read)?));
+        let next = self.successor(tls, read)?;
+        self.inlined.send_replace(next.inlined.clone());
+        self.current.store(Arc::new(next));
         Ok(())
     }
 
@@ -120,10 +134,15 @@ fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError
     let identity = stores::identity(settings.key_store.as_ref().ok_or_else(missing)?, read)?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings))?;
-    let builder = match (tls.client_auth, &settings.trust_store) {
+    let authorities = settings.trust_store.as_ref().map(|store| stores::authorities(store, read));
+    let mut inlined = tls.clone();
+    inlined.settings.key_store = Some(stores::inline_key_store(&identity));
+    inlined.settings.trust_store =
+        authorities.as_ref().and_then(|read| read.as_deref().ok()).map(stores::inline_trust_store);
+    let builder = match (tls.client_auth, authorities) {
         (ClientAuth::None, _) | (_, None) => builder.with_no_client_auth(),
-        (auth, Some(store)) => {
-            let trust = Trust::new(stores::authorities(store, read)?, &provider);
+        (auth, Some(authorities)) => {
+            let trust = Trust::new(authorities?, &provider);
             builder.with_client_cert_verifier(ClientTrust::new(trust, auth, &provider)?)
         }
     };
@@ -134,7 +153,7 @@ fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError
     let holder = holder(first).map_err(|error| key_error(error, place.clone(), place.clone()))?;
     let made = builder.with_single_cert(certificates, key);
     let config = made.map_err(|error| key_error(error, key_place, place))?;
-    Ok(Current { config: Arc::new(config), holder })
+    Ok(Current { config: Arc::new(config), holder, inlined })
 }
 
 /// What is wrong with a key and its certificate.

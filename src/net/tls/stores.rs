@@ -72,6 +72,26 @@ pub(super) fn authorities(
     Ok(trusted)
 }
 
+/// A key store that holds `identity` itself, unencrypted.
+pub(super) fn inline_key_store(identity: &Identity) -> KeyStore {
+    let label = match identity.key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        _ => "PRIVATE KEY",
+    };
+    let key = Source::Text(Password::new(pem::encode(label, identity.key.secret_der())));
+    KeyStore { certificates: inline(&identity.certificates), key, password: None, key_password: None }
+}
+
+pub(super) fn inline_trust_store(authorities: &[CertificateDer<'_>]) -> TrustStore {
+    TrustStore { certificates: inline(authorities), password: None }
+}
+
+fn inline(certificates: &[CertificateDer<'_>]) -> Source {
+    let text: String = certificates.iter().map(|der| pem::encode("CERTIFICATE", der)).collect();
+    Source::Text(Password::new(text))
+}
+
 fn open(source: &Source, key: &str, read: &ReadFile<'_>) -> Result<(String, Content), TlsError> {
     let path = match source {
         Source::Text(text) => return Ok((key.to_owned(), Content::Pem(pem::sections(text.reveal())))),

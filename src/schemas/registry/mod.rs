@@ -7,6 +7,7 @@
 mod apicurio;
 mod compatibility;
 mod contracts;
+mod index;
 mod names;
 mod read;
 mod records;
@@ -19,6 +20,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use index::SubjectIndex;
 pub use names::Subject;
 pub use records::{Key, Record};
 pub use refusal::Refusal;

@@ -18,7 +18,7 @@ use klamm_types::Uuid;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Reference, Stored};
+use super::{Reference, Stored, Subject};
 use crate::Kind;
 use crate::prefix::guid_of_text;
 
@@ -122,6 +122,16 @@ impl Key {
             _ => return None,
         })
     }
+}
+
+/// The highest version that the value of a DELETE_SUBJECT record deletes.
+pub(super) fn last_deleted_version(value: Option<&Value>) -> i64 {
+    value.and_then(|value| value.get("version")).and_then(Value::as_i64).unwrap_or(0)
+}
+
+/// Whether a CLEAR_SUBJECT record for `cleared`, a subject or a whole context, applies to `subject`.
+pub(super) fn is_cleared_by(subject: &str, cleared: &str) -> bool {
+    subject == cleared || subject.starts_with(cleared) && cleared == Subject::new(cleared).context()
 }
 
 #[cfg(test)]

@@ -8,11 +8,10 @@ use klamm_types::Uuid;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
-use super::records::{Key, SchemaValue};
+use super::records::{Key, SchemaValue, is_cleared_by, last_deleted_version};
 use super::settings::{Mode, Settings};
 use super::{Refusal, Subject};
 use crate::parsed::{Parsed, Referenced};
-use crate::prefix::SchemaId;
 use crate::{Invalid, Kind, REFERENCES_MAX};
 
 /// A chain of references may be so long.
@@ -158,7 +157,7 @@ impl State {
         match key {
             Key::Schema { subject, version } => self.remove(subject, *version),
             Key::DeleteSubject(subject) => {
-                let last = value.and_then(|value| value.get("version")).and_then(Value::as_i64).unwrap_or(0);
+                let last = last_deleted_version(value);
                 let versions = self.subjects.get_mut(subject).into_iter().flatten();
                 for (_, version) in versions.filter(|(number, _)| i64::from(**number) <= last) {
                     version.is_deleted = true;
@@ -223,14 +222,14 @@ impl State {
 
     /// Before schemas are imported, ids that only deleted versions have become free.
     fn forget_deleted(&mut self, subject: &str) {
-        let is_context = subject.is_empty() || subject == Subject::new(subject).context();
-        let is_meant = |name: &String| name == subject || is_context && name.starts_with(subject);
-        let deleted = self.subjects.iter().filter(|(name, _)| is_meant(name)).flat_map(|(name, versions)| {
-            versions
-                .iter()
-                .filter(|(_, version)| version.is_deleted)
-                .map(|(number, _)| (name.clone(), *number))
-        });
+        let deleted = self.subjects.iter().filter(|(name, _)| is_cleared_by(name, subject)).flat_map(
+            |(name, versions)| {
+                versions
+                    .iter()
+                    .filter(|(_, version)| version.is_deleted)
+                    .map(|(number, _)| (name.clone(), *number))
+            },
+        );
         for (name, number) in deleted.collect::<Vec<_>>() {
             self.remove(&name, number);
         }
@@ -276,16 +275,6 @@ impl State {
     /// The schema with an id, in a context.
     pub(super) fn schema(&self, context: &str, id: i32) -> Option<&Arc<Kept>> {
         self.ids.get(context)?.by_id.get(&id).map(|known| &known.schema)
-    }
-
-    /// Whether a subject has, or had, the schema that a record names.
-    #[must_use]
-    pub fn has_schema(&self, subject: &str, id: SchemaId) -> bool {
-        let mut versions = self.subjects.get(subject).into_iter().flat_map(BTreeMap::values);
-        versions.any(|version| match id {
-            SchemaId::Id(id) => version.id == id,
-            SchemaId::Guid(guid) => version.schema.guid == guid,
-        })
     }
 
     /// Whether any record of the log says something.

@@ -21,6 +21,7 @@ use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::{AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
 use klamm_types::{Boxed, task};
 use parking_lot::Mutex;
+use tokio::net::UnixStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -125,6 +126,15 @@ impl Connection {
                 () = options.clock.wait_until(deadline) => Err(refused(&peer, io::ErrorKind::TimedOut.into())),
             }
         })
+    }
+
+    /// Opens a connection over a connected stream, and authenticates if `options` say so.
+    pub async fn over(
+        peer: &str,
+        stream: UnixStream,
+        options: ConnectionOptions,
+    ) -> Result<Self, ConnectionError> {
+        Self::open(peer.into(), stream::split_unix(stream), options).await
     }
 
     /// Connects to the broker of a log directory, which asks for no login.

@@ -102,7 +102,7 @@ async fn cve_2022_34917_an_announced_size_is_refused_or_waited_for_but_never_all
         assert!(matches!(error, ConnectionError::FrameSize { .. }), "{frame:?}: {error}");
     }
     let mut buffer = BytesMut::with_capacity(READ_STEP_BYTES);
-    let (ours, mut theirs) = tokio::net::UnixStream::pair().unwrap();
+    let (ours, mut theirs) = UnixStream::pair().unwrap();
     let (mut read, _write) = stream::split_unix(ours);
     theirs.write_all(&(200i32 << 20).to_be_bytes()).await.unwrap();
     theirs.write_all(&[0; 1000]).await.unwrap();

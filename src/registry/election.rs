@@ -1,5 +1,5 @@
-//! Who writes. The processes of a registry are members of one group; its first member shares out the one thing there is to share:
-//! the office of the writer. They speak as Confluent's registries do, and can be in a group with them.
+//! Leader election. Registry processes join one group, and the group leader assigns the role of registry leader, which alone
+//! writes. The protocol is that of Confluent's registry, so both can be members of the same group.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,17 +16,20 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use crate::supervised::Parent;
+use crate::supervised::protocol::Call;
+
 const PROTOCOL_TYPE: &str = "sr";
 const PROTOCOL: &str = "v0";
 const SESSION_MS: i32 = 10_000;
 const SESSION: Duration = Duration::from_secs(10);
-/// So long before its session may be over a process does not write any more.
-const MARGIN: Duration = Duration::from_secs(2);
+/// The leader stops writing this long before its session can expire.
+const LEASE_MARGIN: Duration = Duration::from_secs(2);
 const HEARTBEAT: Duration = Duration::from_secs(3);
-/// How long somebody waits for an election before a request is refused.
-pub(super) const ELECTION: Duration = Duration::from_secs(10);
+/// How long a request waits for an election before it is rejected.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How others reach a process.
+/// How other registries reach this process.
 #[derive(Debug, Clone)]
 pub(super) struct Identity {
     pub(super) host: String,
@@ -34,24 +37,23 @@ pub(super) struct Identity {
     pub(super) scheme: &'static str,
 }
 
-/// Who writes, as far as this process knows.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Holder {
-    /// Nobody yet, or an election goes on.
+pub(super) enum Leader {
+    /// No leader yet, or an election is in progress.
     Unknown,
-    /// This process, in its so many-th term.
+    /// This process, with the number of times it has been elected.
     Own(u64),
     Other(Url),
 }
 
-/// The office of the writer.
-pub(super) struct Office {
+pub(super) struct Election {
     identity: Identity,
-    holder: watch::Sender<Holder>,
-    /// Until when nobody else can have been elected, by the cluster's clock.
-    held_until: watch::Sender<Duration>,
-    /// The membership, for the goodbye.
+    leader: watch::Sender<Leader>,
+    /// No other process can have been elected before this time.
+    lease_expiry: watch::Sender<Duration>,
+    /// The coordinator, group and member id, for LeaveGroup.
     member: Mutex<Option<(Coordinator, Str, Str)>>,
+    parent: Option<Arc<Parent>>,
 }
 
 impl Identity {
@@ -61,7 +63,6 @@ impl Identity {
     }
 }
 
-/// The address that an identity names.
 fn url(identity: &Value) -> Option<Url> {
     let (host, port) = (identity.get("host")?.as_str()?, identity.get("port")?.as_u64()?);
     let scheme = identity.get("scheme").and_then(Value::as_str).unwrap_or("http");
@@ -69,65 +70,66 @@ fn url(identity: &Value) -> Option<Url> {
     format!("{scheme}://{host}:{port}").parse().ok()
 }
 
-impl Office {
-    pub(super) fn new(identity: Identity) -> Self {
-        let (holder, held_until) = (watch::Sender::new(Holder::Unknown), watch::Sender::new(Duration::ZERO));
-        Self { identity, holder, held_until, member: Mutex::default() }
+impl Election {
+    pub(super) fn new(identity: Identity, parent: Option<Arc<Parent>>) -> Self {
+        let (leader, lease_expiry) =
+            (watch::Sender::new(Leader::Unknown), watch::Sender::new(Duration::ZERO));
+        Self { identity, leader, lease_expiry, member: Mutex::default(), parent }
     }
 
-    /// Whether this process may still write: one that was stopped for longer than its session may not know yet that another
-    /// one has been elected.
-    pub(super) fn is_held(&self, cluster: &Cluster) -> bool {
-        cluster.clock().elapsed() < *self.held_until.borrow()
+    /// Whether this process may still write: after a pause longer than its session, it may not know yet that another
+    /// process has been elected.
+    pub(super) fn has_lease(&self, cluster: &Cluster) -> bool {
+        cluster.clock().elapsed() < *self.lease_expiry.borrow()
     }
 
-    /// Counts a question that the coordinator has answered, and when it was asked.
-    fn hold_from(&self, asked: Duration) {
-        self.held_until.send_replace(asked + SESSION.saturating_sub(MARGIN));
+    /// Extends the lease from the time at which a successful request to the coordinator was sent.
+    fn renew_lease(&self, sent: Duration) {
+        self.lease_expiry.send_replace(sent + SESSION.saturating_sub(LEASE_MARGIN));
     }
 
-    /// Who writes now; `Unknown` where an election has not ended in time.
-    pub(super) async fn holder(&self, cluster: &Cluster) -> Holder {
-        let (mut holder, mut held_until) = (self.holder.subscribe(), self.held_until.subscribe());
+    /// Waits for an election in progress; `Unknown` if it does not end in time.
+    pub(super) async fn leader(&self, cluster: &Cluster) -> Leader {
+        let (mut leader, mut lease_expiry) = (self.leader.subscribe(), self.lease_expiry.subscribe());
         let found = async {
             loop {
-                let found = holder.wait_for(|holder| *holder != Holder::Unknown).await;
-                let found = found.map_or(Holder::Unknown, |found| found.clone());
-                if !matches!(found, Holder::Own(_)) || self.is_held(cluster) {
+                let found = leader.wait_for(|leader| *leader != Leader::Unknown).await;
+                let found = found.map_or(Leader::Unknown, |found| found.clone());
+                if !matches!(found, Leader::Own(_)) || self.has_lease(cluster) {
                     return found;
                 }
-                // The next answer of the coordinator says who it is.
+                // The lease has expired. The coordinator's next response renews it or starts an election.
                 tokio::select! {
-                    _ = holder.changed() => {}
-                    _ = held_until.changed() => {}
+                    _ = leader.changed() => {}
+                    _ = lease_expiry.changed() => {}
                 }
             }
         };
         tokio::select! {
             found = found => found,
-            () = cluster.clock().wait(ELECTION) => Holder::Unknown,
+            () = cluster.clock().wait(ELECTION_TIMEOUT) => Leader::Unknown,
         }
     }
 
-    /// Takes part in elections for as long as it runs.
-    pub(super) async fn run(self: Arc<Self>, cluster: Cluster, group: String) {
+    /// Takes part in elections until it is dropped. `member` is the id to join with, or empty.
+    pub(super) async fn run(self: Arc<Self>, cluster: Cluster, group: String, mut member: Str) {
         let coordinator = Coordinator::of_group(&cluster, &group);
-        let (mut member, mut term, mut failures) = (Str::empty(), 0, 0);
+        let (mut term, mut failures) = (0, 0);
         loop {
-            match self.take_part(&cluster, &coordinator, &group, &mut member, &mut term).await {
+            match self.run_generation(&cluster, &coordinator, &group, &mut member, &mut term).await {
                 Ok(()) => failures = 0,
                 Err(error) => {
                     failures += 1;
-                    tracing::warn!("the election of who writes schemas has failed: {error}");
+                    tracing::warn!("schema registry leader election failed: {error}");
                     cluster.clock().wait(cluster.options().backoff.after(failures)).await;
                 }
             }
-            self.holder.send_replace(Holder::Unknown);
+            self.leader.send_replace(Leader::Unknown);
         }
     }
 
-    /// One election, and what follows until the next one.
-    async fn take_part(
+    /// Joins one generation of the group, and sends heartbeats until it ends.
+    async fn run_generation(
         &self,
         cluster: &Cluster,
         coordinator: &Coordinator,
@@ -148,30 +150,30 @@ impl Office {
             assignments,
             ..Default::default()
         };
-        let asked = cluster.clock().elapsed();
-        let synced = coordinator.ask(|_| sync.clone(), i16::MAX, |answer| answer.error_code).await?;
+        let sent = cluster.clock().elapsed();
+        let synced = coordinator.ask(|_| sync.clone(), i16::MAX, |response| response.error_code).await?;
         if synced.error_code != 0 {
             return Ok(());
         }
         let assignment: Value = serde_json::from_slice(&synced.assignment).unwrap_or_default();
-        let holder = match assignment.get("master").and_then(Value::as_str) {
+        let leader = match assignment.get("master").and_then(Value::as_str) {
             Some(master) if master == &*joined.member_id => {
-                self.hold_from(asked);
+                self.renew_lease(sent);
                 *term += 1;
-                Holder::Own(*term)
+                Leader::Own(*term)
             }
-            Some(_) => assignment.get("master_identity").and_then(url).map_or(Holder::Unknown, Holder::Other),
-            None => Holder::Unknown,
+            Some(_) => assignment.get("master_identity").and_then(url).map_or(Leader::Unknown, Leader::Other),
+            None => Leader::Unknown,
         };
         tracing::info!(
-            "schemas are written by {}",
-            match &holder {
-                Holder::Own(_) => "this process".to_owned(),
-                Holder::Other(url) => url.to_string(),
-                Holder::Unknown => "nobody".to_owned(),
+            "the schema registry leader is {}",
+            match &leader {
+                Leader::Own(_) => "this process".to_owned(),
+                Leader::Other(url) => url.to_string(),
+                Leader::Unknown => "unknown".to_owned(),
             }
         );
-        self.holder.send_replace(holder);
+        self.leader.send_replace(leader);
         let heartbeat = HeartbeatRequest {
             group_id: group.into(),
             generation_id: generation,
@@ -180,10 +182,11 @@ impl Office {
         };
         loop {
             cluster.clock().wait(HEARTBEAT).await;
-            let asked = cluster.clock().elapsed();
-            let answer = coordinator.ask(|_| heartbeat.clone(), i16::MAX, |answer| answer.error_code).await?;
-            match ErrorCode::from_wire(answer.error_code) {
-                ErrorCode::None => self.hold_from(asked),
+            let sent = cluster.clock().elapsed();
+            let response =
+                coordinator.ask(|_| heartbeat.clone(), i16::MAX, |response| response.error_code).await?;
+            match ErrorCode::from_wire(response.error_code) {
+                ErrorCode::None => self.renew_lease(sent),
                 ErrorCode::UnknownMemberId => {
                     *member = Str::empty();
                     return Ok(());
@@ -202,7 +205,7 @@ impl Office {
     ) -> Result<Option<JoinGroupResponse>, ClientError> {
         let metadata = Bytes::from(self.identity.json(term > 0).to_string());
         let protocol = JoinGroupRequestProtocol { name: PROTOCOL.into(), metadata, ..Default::default() };
-        // The first answer may only say who we are.
+        // The first response may only assign a member id.
         for _ in 0..2 {
             let request = JoinGroupRequest {
                 group_id: group.into(),
@@ -213,13 +216,20 @@ impl Office {
                 protocols: vec![protocol.clone()],
                 ..Default::default()
             };
-            let answer = coordinator.ask(|_| request.clone(), i16::MAX, |answer| answer.error_code).await?;
-            match ErrorCode::from_wire(answer.error_code) {
+            let response =
+                coordinator.ask(|_| request.clone(), i16::MAX, |response| response.error_code).await?;
+            match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None => {
-                    *member = answer.member_id.clone();
-                    return Ok(Some(answer));
+                    *member = response.member_id.clone();
+                    return Ok(Some(response));
                 }
-                ErrorCode::MemberIdRequired => *member = answer.member_id,
+                ErrorCode::MemberIdRequired => {
+                    *member = response.member_id;
+                    if let Some(parent) = &self.parent {
+                        // If this is lost, the next child merely waits for this session to expire.
+                        let _ = parent.call::<()>(&Call::MemberId(member.to_string())).await;
+                    }
+                }
                 ErrorCode::UnknownMemberId => *member = Str::empty(),
                 code => {
                     let about = format!("group {group}");
@@ -230,26 +240,26 @@ impl Office {
         Ok(None)
     }
 
-    /// Lets the others elect somebody at once.
+    /// Lets the other members elect a leader immediately.
     pub(super) async fn leave(&self) {
         let Some((coordinator, group, member_id)) = self.member.lock().take() else { return };
         let request = |version: i16| {
             let members = vec![MemberIdentity { member_id: member_id.clone(), ..Default::default() }];
             let group_id = group.clone();
-            // From version 3 on several may go at once.
+            // Version 3 replaced the member id by a list.
             if version < 3 {
                 LeaveGroupRequest { group_id, member_id: member_id.clone(), ..Default::default() }
             } else {
                 LeaveGroupRequest { group_id, members, ..Default::default() }
             }
         };
-        if let Err(error) = coordinator.ask(request, i16::MAX, |answer| answer.error_code).await {
+        if let Err(error) = coordinator.ask(request, i16::MAX, |response| response.error_code).await {
             tracing::debug!("cannot leave the group of registries: {error}");
         }
     }
 }
 
-/// What the first member tells the others: who writes. One who does goes on.
+/// The group leader's assignment. A member that has been the registry leader is preferred.
 fn elect(members: &[JoinGroupResponseMember]) -> Vec<SyncGroupRequestAssignment> {
     let identity = |member: &JoinGroupResponseMember| {
         serde_json::from_slice::<Value>(&member.metadata).unwrap_or_default()
@@ -257,8 +267,8 @@ fn elect(members: &[JoinGroupResponseMember]) -> Vec<SyncGroupRequestAssignment>
     let mut eligible: Vec<_> = members.iter().map(|member| (member, identity(member))).collect();
     eligible.retain(|(_, identity)| identity.get("master_eligibility") != Some(&Value::Bool(false)));
     eligible.sort_by(|(one, _), (other, _)| one.member_id.cmp(&other.member_id));
-    let is_in_office = |(_, identity): &&(_, Value)| identity.get("leader") == Some(&Value::Bool(true));
-    let chosen = eligible.iter().find(is_in_office).or(eligible.first());
+    let was_leader = |(_, identity): &&(_, Value)| identity.get("leader") == Some(&Value::Bool(true));
+    let chosen = eligible.iter().find(was_leader).or(eligible.first());
     let assignment = match chosen {
         Some((member, identity)) => {
             json!({ "version": 1, "error": 0, "master": &*member.member_id, "master_identity": identity })
@@ -284,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_writer_stays_and_who_may_not_write_is_never_chosen() {
+    fn the_leader_stays_and_an_ineligible_member_is_never_elected() {
         let of = |port: u16, leader: bool| Identity { host: "h".into(), port, scheme: "http" }.json(leader);
         let mut reader = of(1, true);
         reader["master_eligibility"] = json!(false);
