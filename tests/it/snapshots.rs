@@ -192,7 +192,8 @@ async fn what_snapshots_stand_for_is_deleted_and_the_rest_survives_a_restart() {
     assert!(!node.names().iter().any(is_on_its_way_out));
     again.shutdown().await.unwrap();
     // The log begins behind what the snapshot holds: without it nobody may make the cluster up.
-    for id in kept {
+    // The second start may have added a snapshot.
+    for id in node.snapshots() {
         fs::remove_file(node.folder().join(id.file_name())).unwrap();
     }
     let said = node.try_start().err().unwrap().to_string();

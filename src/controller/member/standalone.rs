@@ -50,7 +50,17 @@ impl Member {
             return Ok(());
         };
         let record = fence(broker.id, broker.epoch);
-        self.commit(vec![Box::new(move |_| vec![record.clone()])])
+        // It is flushed but not published: the handles keep the image in which the broker was serving.
+        let (job, _) = job_of(Box::new(move |_| vec![record.clone()]));
+        self.decide(vec![job]);
+        self.check_log()
+    }
+
+    fn check_log(&self) -> Result<(), ControllerError> {
+        self.shared
+            .failure
+            .get()
+            .map_or(Ok(()), |failure| Err(ControllerError::System(failure.message.clone())))
     }
 
     /// Appends the steps' records with one flush. A quorum of one has committed them when this returns.
@@ -58,9 +68,7 @@ impl Member {
         let (jobs, results): (Vec<_>, Vec<_>) = steps.into_iter().map(job_of).unzip();
         self.decide(jobs);
         self.settle();
-        if let Some(failure) = self.shared.failure.get() {
-            return Err(ControllerError::System(failure.message.clone()));
-        }
+        self.check_log()?;
         results.into_iter().try_for_each(|mut result| match result.try_recv() {
             Ok(result) => result.map_err(|refusal| ControllerError::Record(refusal.message)),
             Err(_) => {
