@@ -33,7 +33,7 @@ pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Warns where a log directory is about to be made among files that are not its own: `-d .` is easily typed.
+/// Warns if a log directory is about to be created among unrelated files: `-d .` is easily typed.
 fn warn_of_other_files(dir: &Path) {
     let Ok(entries) = dir.read_dir() else { return };
     let mut others = entries.flatten().map(|entry| entry.file_name().to_string_lossy().into_owned());

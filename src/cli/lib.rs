@@ -1,11 +1,10 @@
-//! The command line: one clap tree, shared arguments, one way to print, one table of exit codes.
+//! The command line: one clap tree over the command crates, and the mapping of errors to exit codes.
 //!
-//! A command is one file with `pub struct Args` (clap derive, its examples as `after_help`) and
-//! `pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit>`; [`Command`] lists them all and
-//! [`Command::run`] calls them. What a command prints as data goes through [`output::Output`] to stdout; what
-//! it says goes through the same to stderr. Nothing else in klamm prints.
+//! A command is a module with `pub struct Args` (clap derive, its examples as `after_help`) and `pub fn run(args: Args,
+//! output: &mut Output) -> anyhow::Result<Exit>`; [`Command`] lists them all and [`Command::run`] calls them. Data goes
+//! through [`Output`] to stdout, and messages go through it to stderr. Nothing else in klamm prints.
 //!
-//! `man/` and `completions/` are made from this tree; `tests/it/manual.rs` fails when they are stale.
+//! `man/` and `completions/` are generated from this tree; `tests/it/manual.rs` fails when they are stale.
 
 mod embedded;
 pub mod habits;
@@ -142,7 +141,8 @@ const NEED_A_CLUSTER: &[&[&str]] = &[
     &["transactions"],
 ];
 
-/// Leaves `-d` out of the help of the commands at and below `path`. Given all the same, it gets an error that says why.
+/// Hides `-d` in the help of the commands at and below `path`. If it is given anyway, an error explains why it cannot
+/// be used.
 fn without_dir(command: clap::Command, path: &[&str]) -> clap::Command {
     match path.split_first() {
         Some((first, rest)) => {
@@ -156,7 +156,7 @@ fn without_dir(command: clap::Command, path: &[&str]) -> clap::Command {
     }
 }
 
-/// Runs the command that `args` (the program's name first) ask for, and says what the shell shall see.
+/// Runs the command in `args`, which start with the program name, and returns its exit code.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let line = scripts::by_name(args.into_iter().collect());
     let matches = match parse(&line) {
@@ -170,7 +170,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
     let mut outcome = cli.command.run(&mut output);
-    // What is still buffered belongs to the reader, whatever the outcome is.
+    // Buffered output is delivered whatever the outcome is.
     if let Err(error) = output.flush_all() {
         outcome = outcome.and(Err(error.into()));
     }
@@ -181,7 +181,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// Reads a line in klamm's words; where it is none, in those of other tools.
+/// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
 fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
     command().try_get_matches_from(line).or_else(|error| {
         if !error.use_stderr() {
@@ -194,7 +194,7 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
     })
 }
 
-/// The exit code of an error, after saying it where anyone shall hear of it.
+/// Prints an error if it needs a message, and returns its exit code.
 fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> ExitCode {
     if StdoutClosed::is_in(error) {
         return Exit::Done.into();
@@ -209,7 +209,7 @@ fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> Ex
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
 }
 
-/// A usage mistake that clap could not see, in clap's own style, with the usage line of the right command.
+/// A usage error that clap could not detect, in clap's style and with the usage line of the right command.
 fn as_clap_error(matches: &ArgMatches, message: &str) -> clap::Error {
     let mut command = command();
     command.build();
@@ -220,12 +220,12 @@ fn as_clap_error(matches: &ArgMatches, message: &str) -> clap::Error {
         }
         level = below;
     }
-    // A mistake in a pattern is shown below the pattern.
+    // An error in a pattern is shown on a line below the pattern.
     let lines: Vec<_> = message.lines().map(printable).collect();
     command.error(ErrorKind::ValueValidation, lines.join("\n"))
 }
 
-/// Says clap's error: what was typed is printable in it, and nothing leads astray.
+/// Prints clap's error with control characters escaped and misleading tips removed.
 fn print_clap(mut error: clap::Error) -> ExitCode {
     let context: Vec<_> = error.context().map(|(kind, value)| (kind, value.clone())).collect();
     for (kind, value) in context {
@@ -233,7 +233,7 @@ fn print_clap(mut error: clap::Error) -> ExitCode {
             ContextValue::String(text) => {
                 error.insert(kind, ContextValue::String(printable(&text).into_owned()));
             }
-            // To give a flag as a value is never what was meant by one that does not exist.
+            // An unknown flag is never meant as a value.
             ContextValue::StyledStrs(mut tips) if kind == ContextKind::Suggested => {
                 tips.retain(|tip| !tip.to_string().contains("as a value"));
                 error.remove(kind);
@@ -244,7 +244,7 @@ fn print_clap(mut error: clap::Error) -> ExitCode {
             _ => {}
         }
     }
-    // Where even this cannot be printed there is nobody left to tell.
+    // If printing fails, there is nowhere to report that.
     let _ = error.print();
     if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() }
 }

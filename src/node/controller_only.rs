@@ -1,5 +1,5 @@
-//! A node that is only a controller (`process.roles=controller`): it votes, keeps the metadata log, decides while
-//! it is the active controller, and serves the controller's listener. It has no partitions and no clients.
+//! A node with `process.roles=controller`: it votes, replicates the metadata log, may become the active controller, and
+//! serves the controller listener. It has no partitions and no clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,13 @@ use crate::error::{StartError, StopError};
 use crate::lifecycle::{self, Registration};
 use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
 
-/// How often the metadata log is looked at: its retention, snapshots by time, and whether its disk works.
+/// How often the metadata log is checked for retention, time-based snapshots and a failed disk.
 const METADATA_LOOK: Duration = Duration::from_secs(60);
-/// The pause before a registration that nobody took is tried again.
+/// The backoff after a failed controller registration.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// The broker epoch of who is no broker.
+/// The broker epoch that a node without a broker writes to `.kafka_cleanshutdown`.
 const NO_BROKER: i64 = -1;
 
-/// A controller alone.
 pub(crate) struct LoneController {
     directories: Arc<LogDirectories>,
     clock: Arc<dyn Clock>,
@@ -45,8 +44,8 @@ pub(crate) struct RunningController {
 }
 
 impl RunningController {
-    /// Begins its life: it is registered as soon as the quorum has a leader, which may need it to begin with.
-    /// `background` runs as long as it.
+    /// Registers in the background, because the quorum may need this node's vote before it has a leader. `background`
+    /// runs until the shutdown.
     pub(crate) fn start(
         registration: Registration,
         controller: Controller,
@@ -68,7 +67,6 @@ impl RunningController {
 }
 
 impl LoneController {
-    /// One that does not run yet.
     pub(crate) fn new(
         directories: Arc<LogDirectories>,
         clock: Arc<dyn Clock>,
@@ -102,7 +100,7 @@ impl LoneController {
         }));
     }
 
-    /// Resolves when its directory has failed, or the rest of its start.
+    /// Resolves when its directory has failed, or the background start has.
     pub(crate) async fn failed(&self) {
         while self.directories.all().iter().any(|directory| directory.health().failure().is_none()) {
             tokio::select! {
@@ -112,7 +110,7 @@ impl LoneController {
         }
     }
 
-    /// Hands the office over, closes the log and marks the directory clean.
+    /// Resigns, closes the log and marks the directory clean.
     pub(crate) async fn shutdown(self) -> Result<(), StopError> {
         abort(self.starting).await;
         let Some(running) = self.running.lock().take() else { return Ok(()) };
@@ -126,7 +124,7 @@ impl LoneController {
 async fn abort(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
     for task in tasks {
         task.abort();
-        // Cancelled is what it should be.
+        // The expected outcome is cancellation.
         let _ = task.await;
     }
 }

@@ -1,6 +1,7 @@
-//! The life of a broker in a cluster of several nodes. It registers with the active controller and sends it
-//! heartbeats. The controller unfences it once it has applied the metadata up to its own registration. Before it
-//! stops, it hands its leaderships over. A lone node does none of this: it is its own controller.
+//! The lifecycle of a broker in a cluster, like Kafka's `BrokerLifecycleManager`. The broker registers with the active
+//! controller and sends it heartbeats. The controller unfences it once it has applied the metadata up to its own
+//! registration. In a controlled shutdown its leaderships move to other brokers before it stops. A standalone node does
+//! none of this: its controller registers its broker directly.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,27 +23,25 @@ use tracing::{info, warn};
 
 use crate::error::StartError;
 
-/// The pause before a registration that was refused for now is tried again.
+/// The backoff after a retriable registration error.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// How often a broker that is not open to clients yet says how far it has got.
+/// The heartbeat interval while the broker is fenced or shutting down.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
-/// How long leaderships are handed over at most.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
-/// How long a broker that stops waits for a controller: the last one to go finds none.
+/// How long a stopping broker waits for one heartbeat response: the last node to stop finds no controller.
 const LAST_WORD_MAX: Duration = Duration::from_secs(2);
 
-/// What a broker says of itself when it registers.
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
     pub node_id: i32,
     pub cluster_id: String,
     pub incarnation_id: Uuid,
     pub endpoints: Vec<BrokerEndpoint>,
-    /// Where its controller listens, if it is one.
+    /// Set if the node is a controller too.
     pub controller_endpoint: Option<BrokerEndpoint>,
     pub rack: Option<String>,
     pub log_dir_ids: Vec<Uuid>,
-    /// The epoch that it left its directories clean in; -1 where it did not.
+    /// The broker epoch of the last clean shutdown; -1 after an unclean one.
     pub previous_broker_epoch: i64,
 }
 
@@ -98,11 +97,9 @@ impl Registration {
     }
 }
 
-/// Registers, and waits until this node has the image that says so. Tries again while no controller answers and
-/// while the broker's last life may still go on, for `initial.broker.registration.timeout.ms`.
-///
-/// # Errors
-/// The cluster refuses this broker, or nobody answered in time.
+/// Registers, and waits until the local image has the registration. Retries for
+/// `initial.broker.registration.timeout.ms` while no controller responds or the previous incarnation's session is still
+/// active.
 pub(crate) async fn register(
     controller: &Controller,
     registration: &Registration,
@@ -132,7 +129,7 @@ pub(crate) async fn register(
                     })
                     .await;
                 if let Err(code) = register_controller(controller, registration).await {
-                    // No reason not to serve.
+                    // The broker can serve without it.
                     warn!(
                         code = code.name(),
                         "the active controller refuses to register this node as a controller"
@@ -167,12 +164,12 @@ fn given_up(code: ErrorCode, patience: Duration) -> StartError {
     }
 }
 
-/// Whether nobody was there to answer: [`klamm_server::leaderless`] says so.
+/// Whether no active controller responded. [`klamm_server::leaderless`] logs that.
 pub(crate) fn has_no_leader(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }
 
-/// A controller is known by its registration too. A node that is none has nothing to say.
+/// Sends a ControllerRegistration if this node is a controller.
 pub(crate) async fn register_controller(
     controller: &Controller,
     registration: &Registration,
@@ -185,7 +182,7 @@ pub(crate) async fn register_controller(
     }
 }
 
-/// Tells the controller that this broker lives, until it stops.
+/// Sends heartbeats until the broker stops.
 pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfenced: watch::Sender<bool>) {
     let mut failed_directories = core.failures.subscribe_count();
     let mut leader = core.controller.leader();
@@ -222,9 +219,9 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
         let pause = if is_open { Duration::from_millis(interval_ms) } else { CATCH_UP_PAUSE };
         tokio::select! {
             () = core.clock.wait(pause) => {}
-            // The leaderships in one that has failed do not wait; the sender lives in this node.
+            // Report a failed directory immediately, so that its leaderships move.
             Ok(()) = failed_directories.changed() => {}
-            // A new controller notices at once that this broker is gone only if it has heard from it.
+            // A new controller detects a crash of this broker quickly only if it has had a heartbeat from it.
             Ok(()) = leader.changed() => {}
             () = core.stopping() => return,
         }
@@ -238,7 +235,7 @@ fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> 
     BrokerHeartbeatRequest {
         broker_id: core.id.0,
         broker_epoch: core.controller.broker_epoch(),
-        // What the broker's logs have followed, not what is merely known.
+        // The offset that has been applied to the logs, not merely fetched.
         current_metadata_offset: core.partitions.applied().borrow().0 - 1,
         want_shut_down,
         offline_log_dirs: offline.collect(),
@@ -246,7 +243,7 @@ fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> 
     }
 }
 
-/// Hands the leaderships over: returns when the controller says that the broker may go, or will not say it in time.
+/// Returns when the controller has moved the leaderships and allows the shutdown, or on a timeout.
 pub(crate) async fn hand_over(core: &Core, registration: &Registration) {
     let deadline = core.clock.elapsed() + HAND_OVER_MAX;
     while core.clock.elapsed() < deadline {

@@ -27,16 +27,14 @@ use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
 /// SASL settings can apply to it.
 const DIRECTORY_LISTENER: &str = "directory";
 
-/// What the ready line says.
+/// The contents of the `ready` line.
 #[derive(Debug, Clone)]
 pub struct Ready {
-    /// `node.id`.
     pub node: i32,
-    /// Where clients are served, with the real ports; nowhere by a controller alone.
+    /// The client listeners with their bound ports; empty on a controller-only node.
     pub listeners: Vec<ListenAddress>,
-    /// Where the quorum is served; none for a node that is alone.
+    /// The controller listeners; empty on a standalone node.
     pub controllers: Vec<ListenAddress>,
-    /// Where metrics are served.
     pub metrics: Option<ListenAddress>,
 }
 
@@ -61,7 +59,7 @@ fn list(f: &mut fmt::Formatter<'_>, listeners: &[ListenAddress]) -> fmt::Result 
     for (index, listener) in listeners.iter().enumerate() {
         f.write_str(if index > 0 { "," } else { "" })?;
         match listener {
-            // Without a host it is every address of this machine: one that can be connected to stands for it.
+            // An empty host means all interfaces; print an address that can be connected to.
             ListenAddress::Tcp { host, port } if host.is_empty() => write!(f, "0.0.0.0:{port}")?,
             other => write!(f, "{other}")?,
         }

@@ -10,7 +10,7 @@ use crate::error::StopError;
 /// How long a shutdown waits for clients to receive their outstanding responses.
 pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(5);
 
-/// Marks the directories clean, the last thing that is done.
+/// Writes the checkpoints and `.kafka_cleanshutdown`, as the last step of a shutdown.
 pub(crate) fn mark_clean(
     directories: &LogDirectories,
     points: &[LogPoint],

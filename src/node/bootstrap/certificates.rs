@@ -1,11 +1,11 @@
-//! Certificates of one's own (`klamm serve --tls`): an authority that is made once signs what this node shows. What is
-//! there already stays as it is.
+//! Bootstrap certificates (`klamm serve --tls`): a certificate authority, created once, signs this node's certificate.
+//! Existing files are kept while they are valid.
 //!
 //! ```text
 //! DIR/                      that of --tls=DIR, else the first log directory
 //!   authority.pem           the authority, with its key: other nodes need a copy before they start
 //!   ca.pem                  its certificate, which clients trust
-//!   client.pem              a client's key and certificate, where a listener asks for one
+//!   client.pem              a client key and certificate, if a listener requires one
 //! LOG DIRECTORY/
 //!   node.pem                this node's key and certificate
 //! ```
@@ -27,17 +27,15 @@ use super::client_files::{ClientCertificate, ClientTls};
 use super::files::{replace, write};
 use crate::start::host_name;
 
-/// Whom the certificate of clients names. Nobody gives it rights.
+/// The subject of the client certificate. It is granted no permissions.
 const CLIENTS: &str = "klamm-client";
 
-/// Where the files are.
 #[derive(Debug, Clone)]
 pub struct OwnTls {
     folder: PathBuf,
     certificates: OwnCertificates,
 }
 
-/// Why there are no certificates.
 #[derive(Debug, Error)]
 pub enum OwnTlsError {
     #[error("{}: {error}", .path.display())]
@@ -59,22 +57,18 @@ impl OwnTls {
         Self { folder: folder.to_owned(), certificates }
     }
 
-    /// Where the authority is.
+    /// The directory of the certificate authority.
     #[must_use]
     pub fn folder(&self) -> &Path {
         &self.folder
     }
 
-    /// What the configuration needs to know.
     #[must_use]
     pub fn certificates(&self) -> &OwnCertificates {
         &self.certificates
     }
 
-    /// Makes what is missing, where a listener of `config` uses it.
-    ///
-    /// # Errors
-    /// A file cannot be read or written, or is not what it was.
+    /// Creates the missing files, if a listener of `config` uses them.
     pub fn prepare(&self, config: &BrokerConfig) -> Result<(), OwnTlsError> {
         let own = Source::File(self.certificates.node.clone());
         let stores = config.tls.values().filter_map(|tls| tls.settings.key_store.as_ref());
@@ -106,7 +100,7 @@ impl OwnTls {
         Ok(())
     }
 
-    /// What clients need at a listener with these settings; makes the certificate that it asks them for.
+    /// The TLS files for clients of a listener. Issues a client certificate if the listener requires one.
     pub fn for_clients(&self, listener: Option<&ListenerTls>) -> Result<ClientTls, OwnTlsError> {
         let authority = self.certificates.authority.clone();
         let asks = listener.filter(|listener| listener.client_auth == ClientAuth::Required);
@@ -131,14 +125,14 @@ impl OwnTls {
         Ok(path)
     }
 
-    /// What only the nodes know that have the authority.
+    /// A secret shared by the nodes that have the authority's key.
     pub fn secret(&self) -> Result<Secret, OwnTlsError> {
         let text = self.authority_text(SystemClock::new().now_ms())?;
-        // A copy may have other line ends.
+        // A copy may have different line endings.
         Ok(Secret::new(text.split_whitespace().collect::<String>()))
     }
 
-    /// The authority's file; of several nodes that make one at the same time, one is first.
+    /// Reads `authority.pem`, and creates it if it is missing. If several nodes race to create it, the first one wins.
     fn authority_text(&self, now_ms: i64) -> Result<String, OwnTlsError> {
         let path = self.folder.join("authority.pem");
         fs::create_dir_all(&self.folder).map_err(at(&self.folder))?;
@@ -190,7 +184,7 @@ fn addresses_of_machine() -> Vec<IpAddr> {
         let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
         v4.or_else(|| address.as_sockaddr_in6().map(|it| IpAddr::from(it.ip())))
     });
-    // Those of a link need its name too, which no certificate has.
+    // A link-local address needs a zone id, which a certificate cannot hold.
     addresses.filter(|it| !matches!(it, IpAddr::V6(it) if it.is_unicast_link_local())).collect()
 }
 

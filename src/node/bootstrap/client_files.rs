@@ -1,10 +1,11 @@
-//! What clients need to connect, in files that they take as they are: encryption, whom to trust, and a login.
+//! Ready-to-use properties files for clients: bootstrap servers, TLS trust and SASL credentials.
 //!
 //! ```text
 //! client.properties       for Java, Kafka's tools and klamm
 //! librdkafka.properties   for librdkafka and what is built on it
 //! ```
-//! In a file that is there, only the addresses, the protocol and the login change. Only its owner can read one.
+//! In an existing file only the addresses, the protocol and the credentials change. The files are readable only by
+//! their owner.
 
 use std::fs;
 use std::io;
@@ -19,10 +20,9 @@ use super::files::replace;
 use crate::running::RunningNode;
 use crate::start::endpoint_address;
 
-/// The mechanism that the files name; the cluster's users have passwords for others, too.
+/// The mechanism that the files name; the users have credentials for SCRAM-SHA-256 too.
 const MECHANISM: &str = "SCRAM-SHA-512";
 
-/// As whom a client logs in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientLogin {
     pub user: String,
@@ -35,25 +35,22 @@ pub struct Reached {
     /// `HOST:PORT,…`: every broker that is known, so that clients find the cluster while one of them is down.
     pub bootstrap: String,
     pub protocol: SecurityProtocol,
-    /// The name of the listener.
     pub listener: String,
 }
 
-/// What a client needs for TLS.
 #[derive(Debug, Clone)]
 pub struct ClientTls {
-    /// The certificate that it trusts.
+    /// The CA certificate to trust.
     pub authority: PathBuf,
     pub certificate: ClientCertificate,
 }
 
-/// What a client shows of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ClientCertificate {
     Unneeded,
     /// The key and the certificate in this file.
     Own(PathBuf),
-    /// One that only somebody else can make.
+    /// The listener trusts another authority, so the certificate must be issued elsewhere.
     Foreign,
 }
 
@@ -65,7 +62,6 @@ pub struct ClientFiles {
     pub librdkafka: PathBuf,
 }
 
-/// A file that cannot be read or written.
 #[derive(Debug, Error)]
 #[error("{}: {error}", .path.display())]
 pub struct ClientFilesError {
@@ -74,8 +70,7 @@ pub struct ClientFilesError {
 }
 
 impl Reached {
-    /// How the cluster of `node` tells clients to come, with TLS and a login as asked for. `None` where no listener of
-    /// this node has them.
+    /// The addresses of the listener of `node` that has TLS and SASL as requested. `None` if there is no such listener.
     #[must_use]
     pub fn of(node: &RunningNode, has_tls: bool, has_login: bool) -> Option<Self> {
         let protocol = SecurityProtocol::with(has_tls, has_login);
@@ -83,11 +78,11 @@ impl Reached {
         let (image, id) = (core.image(), core.id.0);
         let endpoints = image.broker(id)?.endpoints.iter();
         let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
-        // Not all clients know the sockets of this machine.
+        // Prefer TCP: not all clients support Unix sockets.
         let own = fitting.min_by_key(|endpoint| endpoint.port == 0)?;
-        // A directory may remember a cluster that its node has left.
+        // The metadata of a standalone node may still list the brokers of a former cluster.
         let is_alone = !core.controller.is_member();
-        // In the order of their ids, so that all nodes write the same.
+        // Sorted by id, so that all nodes write the same list.
         let brokers = image.brokers().values().filter(|broker| !is_alone || broker.id == id);
         let mut addresses: Vec<String> = Vec::new();
         for broker in brokers {
@@ -102,7 +97,7 @@ impl Reached {
 }
 
 impl ClientFiles {
-    /// Those in `folder`: the first client's have no name, those of others do.
+    /// The files of the first client have no `name` in theirs.
     #[must_use]
     pub fn of(folder: &Path, name: Option<&str>) -> Self {
         let name = name.map(|name| format!("-{name}")).unwrap_or_default();
@@ -112,7 +107,7 @@ impl ClientFiles {
         }
     }
 
-    /// The login that is in them.
+    /// The credentials in the Java file.
     #[must_use]
     pub fn login(&self) -> Option<ClientLogin> {
         let pairs = properties::parse(&fs::read_to_string(&self.java).ok()?).ok()?;
@@ -122,13 +117,12 @@ impl ClientFiles {
         Some(ClientLogin { user: option("username")?.reveal().to_owned(), password: option("password")? })
     }
 
-    /// Whether they say which certificate the client shows.
+    /// Whether the files configure a client certificate.
     #[must_use]
     pub fn have_certificate(&self) -> bool {
         fs::read_to_string(&self.java).is_ok_and(|text| text.lines().any(|line| line.starts_with(KEY_STORE)))
     }
 
-    /// Writes down how a client connects.
     pub fn write(
         &self,
         reached: &Reached,
@@ -156,11 +150,11 @@ impl ClientFiles {
         let (mut of_java, mut of_librdkafka) = (Tls::default(), Tls::default());
         let mut head = "For librdkafka and what is built on it (kcat -F)".to_owned();
         if let Some(ClientTls { authority, certificate }) = tls {
-            // Within the file, so that it can be copied to other machines.
+            // Inline, so that the file can be copied to other machines.
             let trusted = continued(&fs::read_to_string(authority).map_err(at(authority))?);
             of_java.trust =
                 vec![("ssl.truststore.type", "PEM".to_owned()), ("ssl.truststore.certificates", trusted)];
-            // kcat reads no line that is long enough for a certificate.
+            // kcat cannot read a line as long as a certificate.
             let place = |path: &Path| fs::canonicalize(path).map(|path| path.display().to_string());
             of_librdkafka.trust = vec![("ssl.ca.location", place(authority).map_err(at(authority))?)];
             head += "\n# On another machine, copy the files that the ssl. lines name too, and write there where they are";
@@ -171,7 +165,7 @@ impl ClientFiles {
                 of_java.key = vec![
                     ("ssl.keystore.type", "PEM".to_owned()),
                     ("ssl.keystore.key", continued(key)),
-                    // Java's clients find one certificate in a line. Who has signed it is trusted anyway.
+                    // Java clients parse only one certificate per line. Its issuer is trusted anyway.
                     ("ssl.keystore.certificate.chain", continued(first_of(chain))),
                 ];
                 let place = place(path).map_err(at(path))?;
@@ -185,15 +179,15 @@ impl ClientFiles {
     }
 }
 
-/// How the keys of Java's clients begin that say what a client shows.
+/// The prefix of the Java keys for a client certificate.
 const KEY_STORE: &str = "ssl.keystore.";
 
-/// The lines about TLS. What somebody has written instead stays.
+/// The TLS lines. Existing ones are never replaced.
 #[derive(Default)]
 struct Tls {
-    /// Added where nothing is said of TLS.
+    /// Added if the file has no TLS settings.
     trust: Vec<(&'static str, String)>,
-    /// Added where nothing is said of what the client shows.
+    /// Added if the file has no client certificate.
     key: Vec<(&'static str, String)>,
 }
 
@@ -202,12 +196,12 @@ fn first_of(chain: &str) -> &str {
     chain.find(END).map_or(chain, |end| &chain[..end + END.len()])
 }
 
-/// PEM as one value of a file of properties.
+/// PEM text as one property value, with line continuations.
 fn continued(pem: &str) -> String {
     pem.trim_end().replace('\n', " \\\n")
 }
 
-/// Writes a file of properties. In one that is there, `lines` take the place of those with the same keys.
+/// Writes a properties file. In an existing one, `lines` replace those with the same keys.
 fn tell(path: &Path, head: &str, lines: &[(&str, String)], tls: &Tls) -> io::Result<()> {
     let known = match fs::read_to_string(path) {
         Ok(known) => known,

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use klamm_storage::disk::open_keeping_owner;
 
-/// A new file, readable as `mode` says from its first byte on.
+/// Creates a file that has `mode` before its first byte is written.
 pub(super) fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).truncate(true).mode(mode);
@@ -17,7 +17,7 @@ pub(super) fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Puts a whole file in the place of another.
+/// Replaces a file atomically.
 pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let draft = path.with_extension(format!("{}.new", std::process::id()));
     write(&draft, text, mode)?;

@@ -1,8 +1,7 @@
-//! Topics that the start names (`klamm serve --topic`): the cluster gets those that it does not have. Those that it has stay as
-//! they are.
+//! Bootstrap topics (`klamm serve --topic`): those that do not exist are created, and existing ones stay unchanged.
 //!
-//! In a cluster each node may name the same ones. A topic with more replicas than there are brokers waits until enough have
-//! joined: the last of them makes it before it is ready.
+//! In a cluster every node may name the same topics. A topic with more replicas than there are brokers waits until
+//! enough have joined: the last of them creates it before it is ready.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,10 +20,8 @@ use tracing::{info, warn};
 
 use crate::running::RunningNode;
 
-/// The pause before the cluster is asked again.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// A topic as the start names it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AskedTopic {
     pub name: TopicName,
@@ -35,7 +32,6 @@ pub struct AskedTopic {
     pub settings: BTreeMap<String, String>,
 }
 
-/// The cluster does not take a topic of the start.
 #[derive(Debug, Error)]
 #[error("cannot create topic {topic}: {why}")]
 pub struct AskedTopicError {
@@ -44,7 +40,7 @@ pub struct AskedTopicError {
 }
 
 impl RunningNode {
-    /// Has the cluster make the topics that it does not have. Those that need more brokers than there are wait for them.
+    /// Creates the topics that do not exist. Those that need more brokers than are registered are created later.
     pub async fn make_topics(&mut self, asked: Vec<AskedTopic>) -> Result<(), AskedTopicError> {
         let Some(broker) = self.broker_mut() else { return Ok(()) };
         let core = broker.core();
@@ -62,7 +58,7 @@ impl RunningNode {
     }
 }
 
-/// Makes the topics; returns those that wait for brokers, and why the cluster refuses others.
+/// Returns the topics that wait for brokers, and the errors of those that were rejected.
 async fn make(core: &Core, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<AskedTopicError>) {
     let (mut waiting, mut refused) = (Vec::new(), Vec::new());
     if asked.is_empty() {
@@ -83,7 +79,7 @@ async fn make(core: &Core, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<Aske
     (waiting, refused)
 }
 
-/// The same as soon as there are enough brokers.
+/// Creates each topic as soon as there are enough brokers.
 async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
     let mut changes = core.controller.changes();
     while !waiting.is_empty() {
@@ -92,7 +88,7 @@ async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
         };
         let enough = changes.wait_for(|image| waiting.iter().any(|topic| has_enough(topic, image))).await;
         let Ok(image) = enough.map(|image| Arc::clone(&image)) else {
-            // The controller has ended.
+            // The controller has stopped.
             return;
         };
         let (now, later) = waiting.into_iter().partition(|topic| has_enough(topic, &image));
@@ -102,7 +98,7 @@ async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
             warn!("{error}");
         }
         if !again.is_empty() {
-            // One of the brokers is on its way down.
+            // One of the brokers is shutting down.
             waiting.extend(again);
             core.clock.wait(RETRY_PAUSE).await;
         }
@@ -113,7 +109,7 @@ fn brokers_needed(core: &Core, topic: &AskedTopic) -> i16 {
     topic.replicas.unwrap_or_else(|| core.config().default_replication_factor)
 }
 
-/// Whether the cluster has the topic now. `false` where it lacks brokers, and more may come.
+/// Whether the topic exists now. `false` if there are too few brokers and more may join.
 fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> Result<bool, AskedTopicError> {
     let name = &topic.name;
     match ErrorCode::from_wire(result.error_code) {

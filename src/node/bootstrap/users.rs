@@ -1,8 +1,8 @@
-//! Users that the start names (`klamm serve --user`): they log in by SCRAM, and may do everything. The cluster gets those
-//! that it does not have, and clients get files with their logins.
+//! Bootstrap users (`klamm serve --user`): super users that authenticate with SCRAM. Missing ones are created, and
+//! their credentials are written to client properties files.
 //!
-//! A password is the one that is given, else the one in the user's file, else one that is drawn. Nodes with the same
-//! authority draw the same, so that a cluster needs no word between them.
+//! A password is the given one, else the one in the user's file, else a generated one. Nodes that share a certificate
+//! authority derive the same passwords from it, so they need no coordination.
 
 use std::path::Path;
 
@@ -21,32 +21,29 @@ use tracing::{info, warn};
 use super::client_files::{ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
 use crate::running::RunningNode;
 
-/// A user as the start names it.
 #[derive(Debug, Clone)]
 pub struct AskedUser {
     pub name: String,
-    /// `None` where nobody has said one.
     pub password: Option<Secret>,
 }
 
 #[derive(Debug)]
 pub struct OwnUsers {
     users: Vec<OwnUser>,
-    /// By what the brokers log in to each other. The cluster's users do not have it: each node knows it.
+    /// The inter-broker password. It is not stored in the metadata: each node derives it.
     password_of_nodes: Secret,
 }
 
 #[derive(Debug)]
 struct OwnUser {
     login: ClientLogin,
-    /// The password holds whatever the cluster has: somebody gave it.
+    /// The password was given explicitly, so it replaces the stored credential.
     is_given: bool,
-    /// The cluster has another password.
+    /// The stored credential is for a different password.
     is_outdated: bool,
     files: ClientFiles,
 }
 
-/// The cluster does not take a user of the start.
 #[derive(Debug, Error)]
 #[error("the cluster does not take user {user}: {why}")]
 pub struct OwnUsersError {
@@ -55,8 +52,7 @@ pub struct OwnUsersError {
 }
 
 impl OwnUsers {
-    /// These users, with files in `folder`. `secret` is what the nodes of the cluster have in common; a node that is alone
-    /// needs none.
+    /// The users' files are in `folder`. `secret` is shared by the nodes of a cluster; a standalone node needs none.
     #[must_use]
     pub fn new(asked: Vec<AskedUser>, folder: &Path, secret: Option<Secret>) -> Self {
         let secret = secret
@@ -75,13 +71,12 @@ impl OwnUsers {
         Self { users: users.collect(), password_of_nodes: drawn(&secret, NODES) }
     }
 
-    /// The password by which brokers log in to each other.
     #[must_use]
     pub fn password_of_nodes(&self) -> &Secret {
         &self.password_of_nodes
     }
 
-    /// Has the cluster know them.
+    /// Creates or updates the users' SCRAM credentials.
     pub async fn add_to(&mut self, node: &RunningNode) -> Result<(), OwnUsersError> {
         let Some(core) = node.broker().map(RunningBroker::core) else { return Ok(()) };
         let mut has_changed = false;
@@ -97,7 +92,7 @@ impl OwnUsers {
                 })
             };
             let is_known = Hash::ALL.into_iter().any(|hash| credential(hash).is_some());
-            // The one that the files name.
+            // The mechanism that the files name.
             if fits(Hash::Sha512) {
                 continue;
             }
@@ -130,7 +125,7 @@ impl OwnUsers {
         Ok(())
     }
 
-    /// Writes the files of all users; returns those of the first one whose login works.
+    /// Writes the files of all users, and returns those of the first user whose password is valid.
     pub fn tell_clients(
         &self,
         reached: &Reached,
@@ -147,7 +142,7 @@ fn drawn(secret: &Secret, user: &str) -> Secret {
     secret.password_for(&format!("user {user}"))
 }
 
-/// A request has each user once.
+/// One request per mechanism, because a request may name a user only once.
 fn upsertion(login: &ClientLogin, hash: Hash) -> AlterUserScramCredentialsRequest {
     let (salt, rounds) = (random::bytes::<16>(), *ITERATIONS.start());
     let upsertion = ScramCredentialUpsertion {

@@ -1,5 +1,5 @@
-//! The broker that `serve` runs, inside a command's process. It has threads of its own, so that it keeps serving other commands
-//! while this one is blocked, and so that nothing of it is left once it has handed the directory over.
+//! The broker that `serve` runs, inside a command's process. It has threads of its own, so that it keeps serving other
+//! commands while this one is blocked, and so that nothing of it is left after it has released the directory.
 
 use std::future::pending;
 use std::os::unix::net::UnixStream as StdUnixStream;
@@ -24,7 +24,7 @@ use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
 
-/// A broker in this process, from its start to its end. Dropping it stops it in order.
+/// A broker in this process. Dropping it shuts it down cleanly.
 pub(super) struct Broker {
     orders: UnboundedSender<Order>,
     state: watch::Receiver<State>,
@@ -41,13 +41,13 @@ enum Order {
 #[derive(Clone)]
 enum State {
     Starting,
-    /// With its address, where it listens.
+    /// With its address, if it listens.
     Serving(String),
     /// It does not hold the lock any longer.
     Ended(Result<Ending, Arc<EmbeddedError>>),
 }
 
-/// Why a broker has ended well.
+/// Why a broker has stopped without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ending {
     /// The housekeeping is done, and everything is on disk.
@@ -59,7 +59,7 @@ pub(super) enum Ending {
 type Started = Result<Option<(RunningNode, Holder)>, EmbeddedError>;
 
 impl Broker {
-    /// Begins to start one without a port, unless another process gets the lock first.
+    /// Starts a broker without a listener in the background, unless another process gets the lock first.
     pub(super) fn start(dir: &Path) -> Result<Self, EmbeddedError> {
         if let Some(unwritable) = unwritable_partition(dir) {
             return Err(unwritable.into());
@@ -72,7 +72,7 @@ impl Broker {
         })
     }
 
-    /// Begins to start one with a port, in place of a command that holds the directory.
+    /// Starts a broker with a TCP listener in the background, taking over from a command that holds the directory.
     pub(super) fn listening(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let config = config(dir, Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() })?;
         Self::spawn(async move || {
@@ -97,7 +97,7 @@ impl Broker {
         Ok(Self { orders, state, thread: Some(thread) })
     }
 
-    /// Where it listens, once it does.
+    /// Waits until it listens.
     pub(super) async fn address(&mut self) -> Result<String, EmbeddedError> {
         match self.wait_for(|state| !matches!(state, State::Starting)).await? {
             State::Serving(address) => Ok(address),
@@ -105,7 +105,7 @@ impl Broker {
         }
     }
 
-    /// A new connection; `None` where another process has taken its place.
+    /// Opens a connection; `None` if another process has taken over.
     pub(super) async fn connect(&mut self) -> Result<Option<UnixStream>, EmbeddedError> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
         let (ours, theirs) = UnixStream::pair()?;
@@ -115,12 +115,9 @@ impl Broker {
         }
     }
 
-    /// Has it do the housekeeping and stop.
-    ///
-    /// # Errors
-    /// Why it did not start, or did not leave the directory clean.
+    /// Runs the housekeeping and stops the broker. Fails if it did not start, or did not leave the directory clean.
     pub(super) async fn finish(&mut self) -> Result<Ending, EmbeddedError> {
-        // One that takes no more orders is ending by itself.
+        // A broker that receives no more messages is already stopping.
         let _ = self.orders.send(Order::Finish);
         self.ended().await
     }
@@ -144,7 +141,7 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         let _ = self.orders.send(Order::Stop);
-        // A recovery may take long, and loses nothing where the process ends in the middle of it.
+        // Recovery may take long, and loses nothing if the process exits in the middle of it.
         let is_starting = matches!(*self.state.borrow(), State::Starting);
         if let Some(thread) = self.thread.take().filter(|_| !is_starting) {
             // A panic has been reported where it happened.
@@ -169,7 +166,7 @@ async fn serve(
             },
             request = holder.next() => holder.handle(request, &mut node),
             _ = &mut housekeeping => break Ending::Finished,
-            // The stop says what has failed.
+            // The shutdown reports the failure.
             () = node.failed() => break Ending::Replaced,
         }
         if holder.is_asked_to_release() {
@@ -181,9 +178,9 @@ async fn serve(
     Ok(ending)
 }
 
-/// Why the broker did not start.
+/// Classifies a failed start.
 fn refused(dir: &Path, error: StartError) -> Started {
-    // What was looked at before the lock may have been another command's work in progress.
+    // What was read before locking may have been another command's work in progress.
     if LockFile::open(dir).is_ok_and(|lock| lock.state() != LockState::Free) {
         return Ok(None);
     }
@@ -194,8 +191,9 @@ fn refused(dir: &Path, error: StartError) -> Started {
     }
 }
 
-/// Whoever serves the directory may keep by a file what this process would delete by default: it deletes nothing. Whoever
-/// can write to the directory may do everything, the ACLs of the cluster included. A group has no other members to wait for.
+/// Nothing is deleted by default retention, because the directory's server may have a configuration file that retains
+/// more. Write access to the directory grants every permission, whatever the ACLs say. A group has no other members to
+/// wait for.
 fn config(dir: &Path, layers: Layers) -> Result<BrokerConfig, EmbeddedError> {
     let flags = [
         ("authorizer.class.name", STANDARD_AUTHORIZER),

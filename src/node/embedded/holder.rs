@@ -1,5 +1,5 @@
-//! The process that holds a log directory's lock, as other commands see it. The socket is there from the broker's first
-//! write until it gives the lock up; requests that come while it recovers or stops wait for it.
+//! The server side of the directory socket, in the process that holds the directory's lock. The socket exists from the
+//! broker's first write until it releases the lock; requests that arrive during recovery or shutdown wait.
 
 use std::future::pending;
 use std::io;
@@ -24,22 +24,23 @@ use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
 
-/// How long a connection may take to make its request.
+/// How long a connection may take to send its request.
 const REQUEST_WAIT: Duration = Duration::from_secs(10);
-/// The pause when the process has no file descriptor left for a connection.
+/// The backoff when the process has no file descriptor left for a connection.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
-/// How often commands may get the lock first: those that had found it free just before it was reserved.
+/// How often a command may get the lock first, having found it free just before it was reserved.
 const TAKEOVER_RETRIES: u32 = 50;
 
-/// The requests of other commands. Those that wait when it is dropped are made again to the next holder.
+/// Receives the requests of other commands. Those still pending when it is dropped are retried with the next lock
+/// holder.
 pub struct Holder {
     role: Role,
     requests: UnboundedReceiver<Incoming>,
-    /// The connections of those who wait for the lock.
+    /// The connections of processes that wait for the lock.
     releases: Vec<UnixStream>,
 }
 
-/// A request of somebody who may write the directory.
+/// A request from a process with write access to the directory.
 pub struct Incoming {
     request: Request,
     stream: UnixStream,
@@ -47,7 +48,7 @@ pub struct Incoming {
 }
 
 impl Holder {
-    /// Starts the broker of a command; `None` where another process has got the lock first.
+    /// Starts the broker of a command; `None` if another process got the lock first.
     pub(super) async fn try_start(options: NodeOptions) -> Result<Option<(RunningNode, Self)>, StartError> {
         match Self::start(options, Role::Command).await {
             Err(error) if is_lock_held(&error) => Ok(None),
@@ -55,10 +56,8 @@ impl Holder {
         }
     }
 
-    /// Starts a broker that stays, in place of commands that hold its directories.
-    ///
-    /// # Errors
-    /// Another broker runs there, a holder is silent for `timeout`, or why the broker cannot start.
+    /// Starts a long-running broker, taking over from commands that hold its directories. Fails if another such broker
+    /// runs there, or a lock holder does not respond for `timeout`.
     pub async fn take_over(
         options: impl Fn() -> NodeOptions,
         timeout: Duration,
@@ -97,7 +96,6 @@ impl Holder {
         Ok((node, Self { role, requests, releases: Vec::new() }))
     }
 
-    /// The next request.
     pub async fn next(&mut self) -> Incoming {
         match self.requests.recv().await {
             Some(incoming) => incoming,
@@ -105,21 +103,21 @@ impl Holder {
         }
     }
 
-    /// Has `node` do what is asked for; waits for nothing.
+    /// Passes the request to `node`, without waiting for its result.
     pub fn handle(&mut self, incoming: Incoming, node: &mut RunningNode) {
         let Incoming { request, mut stream, uid } = incoming;
         match request {
-            // The socket has room for these lines, unless the command is gone.
+            // The socket buffer has space for these lines, unless the command has exited.
             Request::Connect if stream.try_write(b"ok\n").is_ok() => node.attach_command(stream, uid),
             Request::Release if self.role == Role::Command => self.releases.push(stream),
             Request::Release => drop(stream.try_write(b"failed\n")),
             Request::Sync => {
-                // A broker that stays applies retention when its configuration says.
+                // A long-running broker applies retention on its configured schedule.
                 let synced = node.sync(self.role == Role::Command);
                 task::spawn(async move {
                     let Some(synced) = synced.await else { return };
                     let line = synced.map_or_else(|error| format!("failed {error}"), |()| "ok".to_owned());
-                    // Nobody is left to hear of a failure.
+                    // A write fails only if the command has exited.
                     let _ = write_line(&mut stream, &line).await;
                 });
             }
@@ -145,7 +143,7 @@ fn role_of(config: &BrokerConfig) -> Role {
     Role::Cluster(for_clients.map(|listener| listener.address.to_string()).unwrap_or_default())
 }
 
-/// Accepts on the sockets of a broker's directories, and gives the first answer.
+/// Accepts connections on the sockets of a broker's directories, and sends the first response.
 #[derive(Clone)]
 struct Acceptor {
     role: Role,
@@ -153,7 +151,7 @@ struct Acceptor {
     runtime: Handle,
 }
 
-/// A socket that is accepted on, until this is dropped.
+/// Accepts connections until it is dropped.
 struct Listening {
     directory: Arc<SocketDirectory>,
     task: JoinHandle<()>,
@@ -183,7 +181,7 @@ impl Acceptor {
             };
             let (acceptor, directory, clock) = (self.clone(), Arc::clone(&directory), Arc::clone(&clock));
             task::spawn(async move {
-                // A command whose connection ends asks again.
+                // A command retries if its connection is closed.
                 tokio::select! {
                     biased;
                     _ = acceptor.greet(stream, &directory) => {}
@@ -204,7 +202,7 @@ impl Acceptor {
         };
         write_line(&mut stream, &self.role.to_string()).await?;
         if request != Request::Ping && !matches!(self.role, Role::Cluster(_)) {
-            // Where the holder is gone, so is the connection.
+            // If the receiver is gone, this closes the connection.
             let _ = self.incoming.send(Incoming { request, stream, uid });
         }
         Ok(())

@@ -1,7 +1,7 @@
-//! Requests to the process that holds a log directory's lock, whichever that is at the moment.
+//! The client side of the directory socket: sends requests to whichever process holds the directory's lock.
 //!
-//! A holder may take as long as its work does, such as a recovery or a sync, while it answers pings. One that is silent for the
-//! timeout fails everything that waits for it, and all further requests until it answers again.
+//! The lock holder may take as long as its work needs, such as a recovery or a sync, as long as it responds to pings.
+//! If it does not respond for the timeout, all pending requests fail, and so do further ones until it responds again.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -21,15 +21,15 @@ use super::error::EmbeddedError;
 use super::socket::{Request, Role, SocketDirectory, read_line};
 use crate::start::endpoint_address;
 
-/// The pause between two looks at a directory whose holder is not to be reached.
+/// The poll interval while the lock holder is unreachable.
 const STEP: Duration = Duration::from_millis(20);
-/// The shortest timeout: a holder that is well needs a moment, too.
+/// The shortest timeout: even a healthy lock holder needs some time.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) struct HolderClient {
     finder: Finder,
-    /// Why the last ping has failed.
+    /// Why the last ping failed.
     failure: watch::Sender<Option<Arc<EmbeddedError>>>,
     pinging: OnceLock<JoinHandle<()>>,
 }
@@ -41,10 +41,7 @@ impl HolderClient {
         Self { finder, failure: watch::Sender::new(None), pinging: OnceLock::new() }
     }
 
-    /// The connection on which a holder has granted `request`; `None` where there is no holder.
-    ///
-    /// # Errors
-    /// The holder refuses, fails or is silent, or is not one that serves commands.
+    /// Returns the connection on which the lock holder granted `request`; `None` if nobody holds the lock.
     pub(super) async fn ask(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
             if let Some(failure) = &*self.failure.borrow() {
@@ -69,7 +66,7 @@ impl HolderClient {
         }
     }
 
-    /// Resolves when the holder has been silent for the timeout.
+    /// Resolves when the lock holder has not responded for the timeout.
     pub(super) fn unresponsive(&self) -> Boxed<'static, ()> {
         let mut failure = self.failure.subscribe();
         Box::pin(async move { drop(failure.wait_for(Option::is_some).await) })
@@ -90,7 +87,7 @@ async fn ping(finder: Finder, failure: watch::Sender<Option<Arc<EmbeddedError>>>
     }
 }
 
-/// Finds out who holds a directory.
+/// Finds the process that holds a directory's lock.
 #[derive(Clone)]
 struct Finder {
     dir: PathBuf,
@@ -99,7 +96,8 @@ struct Finder {
 }
 
 impl Finder {
-    /// A connection on which the holder has taken `request` and given its first answer; `None` where there is no holder.
+    /// Returns a connection on which the lock holder has accepted `request` and sent its first response; `None` if
+    /// nobody holds the lock.
     async fn find(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
         let mut pid = None;
         tokio::select! {
@@ -111,12 +109,12 @@ impl Finder {
             Ok(lock) if lock.state() != LockState::Free => {
                 Err(self.silent(request, lock.holder_pid().or(pid)))
             }
-            // Whoever has reserved the directory has had time enough.
+            // The process that reserved the directory has had enough time.
             _ => Ok(None),
         }
     }
 
-    /// In steps, so that the time does not count in which this process was suspended itself.
+    /// Waits in steps, so that time in which this process was itself suspended does not count.
     async fn time_out(&self) {
         for _ in 0..self.timeout.as_millis().div_ceil(TIMEOUT_MIN.as_millis()) {
             self.clock.wait(TIMEOUT_MIN).await;
@@ -129,7 +127,7 @@ impl Finder {
         pid: &mut Option<i32>,
     ) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
-            // Whoever starts a broker there hears what is wrong with the directory.
+            // Starting a broker there reports what is wrong with the directory.
             let Ok(lock) = LockFile::open(&self.dir) else { return Ok(None) };
             match lock.state() {
                 LockState::Free if request == Request::Release || !Reservation::exists(&self.dir) => {
@@ -137,7 +135,7 @@ impl Finder {
                 }
                 LockState::Free => {}
                 LockState::Foreign => return Err(self.in_use(request, None)),
-                // No socket, or an end without an answer, is what a holder shows for a moment when it comes or goes.
+                // While a lock holder starts or stops, there is briefly no socket, or no response.
                 LockState::Klamm => {
                     if let Ok(greeted) = self.greet(request, &lock, pid).await {
                         return greeted.map(Some);

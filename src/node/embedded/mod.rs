@@ -45,20 +45,16 @@ struct Access {
 }
 
 impl Embedded {
-    /// Finds the process that holds `dir`, or starts the broker on it; a new directory is formatted.
-    ///
-    /// # Errors
-    /// Where the directory cannot be used, or its holder is silent for `timeout`.
+    /// Connects to the process that holds `dir`, or starts a broker on it; a new directory is formatted. Fails if the
+    /// lock holder does not respond for `timeout`.
     pub async fn start(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let embedded = Self::new(dir, timeout, None);
         embedded.access.connect(Broker::start).await?;
         Ok(embedded)
     }
 
-    /// Starts the broker in this process, with a port that the system chooses; returns where it listens besides.
-    ///
-    /// # Errors
-    /// As [`Embedded::start`], and where another broker serves the directory.
+    /// Starts the broker in this process on a free TCP port, and returns its address too. Fails if another broker
+    /// serves the directory.
     pub async fn listening(dir: &Path, timeout: Duration) -> Result<(Self, String), EmbeddedError> {
         let mut broker = Broker::listening(dir, timeout)?;
         let address = broker.address().await?;
@@ -76,7 +72,7 @@ impl Embedded {
         Bootstrap::Dial(Arc::<Access>::clone(&self.access))
     }
 
-    /// Has the housekeeping done, and stops the broker where it is this process's. Everything is on disk when this returns.
+    /// Runs the housekeeping, and stops the broker if it runs in this process. Everything is on disk when this returns.
     pub async fn stop(self) -> Result<(), EmbeddedError> {
         let Access { dir, own, other, is_stopped } = &*self.access;
         is_stopped.store(true, Ordering::Relaxed);
@@ -107,7 +103,7 @@ impl Drop for Embedded {
 }
 
 impl Access {
-    /// A connection to the broker, wherever it is; `start` starts it where there is none.
+    /// Connects to the broker in whichever process it runs; calls `start` if there is none.
     async fn connect(
         &self,
         start: fn(&Path) -> Result<Broker, EmbeddedError>,
@@ -152,8 +148,8 @@ impl Dial for Access {
     }
 }
 
-/// Starts the broker in the place of one that has gone. A directory that was removed meanwhile is not made anew: what has been
-/// acknowledged is not in it.
+/// Starts a broker in place of one that has exited. A directory that was removed meanwhile is not recreated: it would
+/// lack the acknowledged records.
 fn take_over(dir: &Path) -> Result<Broker, EmbeddedError> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {

@@ -6,10 +6,11 @@
 //! holder:  ok | failed WHY                                    when it is done; after connect, Kafka's protocol follows
 //! ```
 //!
-//! A connection that ends before the second answer means that the holder has gone: the command asks the next one.
+//! If the connection closes before the second response, the lock holder has exited and the command retries with the
+//! next one.
 //!
-//! The open `.lock` proves that the command may write the directory, by all that the kernel goes by: groups, ACLs, read-only
-//! mounts. The socket's own mode could not show the last.
+//! The open `.lock` proves write access to the directory under all of the kernel's rules: groups, ACLs and read-only
+//! mounts. The socket's mode could not reflect a read-only mount.
 
 use std::fmt;
 use std::fs::{self, File, Metadata};
@@ -32,22 +33,21 @@ use rustix::net::{
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
 use tokio::net::UnixStream;
 
-/// How every request begins: the version of this protocol.
+/// The start of every request, with the protocol version.
 const PREFIX: &str = "klamm 1 ";
-/// What `sockaddr_un` has room for.
+/// The capacity of `sockaddr_un`.
 const PATH_BYTES_MAX: usize = 107;
 const LINE_BYTES_MAX: usize = 8_192;
 
-/// What a command wants of the holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Request {
-    /// To be a client of its broker.
+    /// Become a client of the broker.
     Connect,
-    /// That everything acknowledged is on disk, and deleted records are not.
+    /// Flush everything that was acknowledged, and free the space of deleted records.
     Sync,
-    /// That it gives the lock up.
+    /// Release the lock.
     Release,
-    /// Only the first answer.
+    /// Send only the first response.
     Ping,
 }
 
@@ -64,19 +64,19 @@ impl Request {
     }
 }
 
-/// What holds the directory.
+/// The kind of process that holds the directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Role {
     /// A command, which releases it to `serve`.
     Command,
-    /// `serve`, of a node that is alone.
+    /// `serve` on a standalone node.
     Serve,
-    /// A node of a cluster, with its address for clients where it has one. It serves no commands here.
+    /// A node of a cluster, with its client address if it has one. It serves no commands on this socket.
     Cluster(String),
 }
 
 impl Role {
-    /// Reads the holder's first answer.
+    /// Parses the lock holder's first response.
     pub(super) fn parse(line: &str) -> Result<Self, &str> {
         match line.split_once(' ').unwrap_or((line, "")) {
             ("command", _) => Ok(Self::Command),
@@ -97,7 +97,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// A log directory as the place of its socket.
+/// A log directory, opened to bind or connect to its socket.
 #[derive(Debug)]
 pub(super) struct SocketDirectory {
     path: PathBuf,
@@ -122,14 +122,14 @@ impl SocketDirectory {
         }
     }
 
-    /// Binds the socket, with the owner and the mode of `.lock`. Only the lock's holder may: any socket that is there was left
-    /// by a killed process, or copied.
+    /// Binds the socket, with the owner and mode of `.lock`. The caller must hold the lock, so any existing socket was
+    /// left by a killed process, or copied.
     pub(super) fn bind(&self) -> io::Result<UnixListener> {
         let address = self.address();
         self.remove_socket();
         let listener = UnixListener::bind(&address)?;
         listener.set_nonblocking(true)?;
-        // Where these fail, the socket serves this process's user alone.
+        // If these fail, only this process's user can connect.
         let _ = lchown(&address, geteuid().is_root().then_some(self.lock.uid()), Some(self.lock.gid()));
         let mode = Mode::from_bits_truncate(self.lock.mode() & 0o666);
         let _ = fchmodat(&self.folder, SOCKET_FILE, mode, FchmodatFlags::NoFollowSymlink);
@@ -137,7 +137,7 @@ impl SocketDirectory {
     }
 
     pub(super) fn remove_socket(&self) {
-        // One that stays is as harmless as after a kill.
+        // A leftover socket is as harmless as after a kill.
         let _ = unlinkat(&self.folder, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
     }
 
@@ -155,7 +155,7 @@ impl SocketDirectory {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
         const STICKY: u32 = 0o1000;
         let Ok(folder) = self.folder.metadata() else { return false };
-        // Whoever could make the socket there could replace every file, too.
+        // A user who could create the socket there could also replace every file.
         let is_shared = folder.mode() & WRITABLE_BY_OTHERS != 0 && folder.mode() & STICKY == 0;
         is_shared || [0, geteuid().as_raw(), folder.uid(), self.lock.uid()].contains(&uid)
     }
@@ -178,7 +178,7 @@ impl SocketDirectory {
         stream.async_io(Interest::WRITABLE, send).await.map(drop)
     }
 
-    /// Receives a request; the inner error is why it is refused.
+    /// Receives a request; the inner error is the reason to reject it.
     pub(super) async fn receive(&self, stream: &UnixStream) -> io::Result<Result<Request, &'static str>> {
         let receive = || {
             let (mut space, mut line) =
@@ -215,7 +215,7 @@ impl SocketDirectory {
     fn is_writable_lock(&self, file: &File) -> bool {
         let access =
             fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
-        // By its name as it is now: it may have been removed and made anew.
+        // Looked up by name again: it may have been removed and recreated.
         let (lock, shown) = (fstatat(&self.folder, LOCK_FILE, AtFlags::empty()), fstat(file));
         let is_lock = matches!((lock, shown), (Ok(lock), Ok(shown)) if (lock.st_dev, lock.st_ino) == (shown.st_dev, shown.st_ino));
         is_lock && access == Ok(OFlag::O_RDWR)
@@ -226,12 +226,11 @@ fn identity(file: &Metadata) -> String {
     format!("{}:{}", file.dev(), file.ino())
 }
 
-/// Writes one of the holder's answers.
 pub(super) async fn write_line(stream: &mut UnixStream, line: &str) -> io::Result<()> {
     stream.write_all(format!("{}\n", line.replace('\n', " ")).as_bytes()).await
 }
 
-/// Reads one of the holder's answers, and not a byte more.
+/// Reads one response line and nothing after it, since Kafka's protocol may follow.
 pub(super) async fn read_line(stream: &mut UnixStream) -> io::Result<String> {
     let mut line = Vec::new();
     while line.len() < LINE_BYTES_MAX {

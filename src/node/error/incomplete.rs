@@ -1,4 +1,4 @@
-//! How a node's directories can fall short of what it had, each with its remedy.
+//! The ways in which a node's log directories can be inconsistent with its metadata, each with its remedy.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,6 @@ use thiserror::Error;
 /// Why serving the directories would lose or hide records.
 #[derive(Debug, Error)]
 pub enum Incomplete {
-    /// The metadata log is in another of the directories than it should be.
     #[error(
         "the metadata log is in {found}, not in {expected}: name {found} first (-d, log.dirs), or as metadata.log.dir",
         found = found.display(),
@@ -35,7 +34,7 @@ pub enum Incomplete {
         paths(witnesses)
     )]
     MetadataCut { folder: PathBuf, end: Offset, reached: Offset, witnesses: Vec<PathBuf> },
-    /// Folders have records of partitions that the metadata neither has nor has deleted.
+    /// Partition directories have records, but the metadata neither has nor has deleted their partitions.
     #[error(
         "there are records in {}, but the metadata log in {} has no such partition: it has lost its end, or is older \
         than they are, or another node's. Restore it from a backup, or move what does not belong here out of the log \
@@ -44,7 +43,7 @@ pub enum Incomplete {
         metadata.display()
     )]
     UnknownPartitions { folders: Vec<PathBuf>, metadata: PathBuf },
-    /// A folder has the name of a partition, and records, but not the id of its topic.
+    /// A partition directory has records, but not the id of its topic.
     #[error(
         "{} does not have the id of topic {topic}, so the records beside it would be set aside. If they are this \
         topic's, write the lines 'version: 0' and 'topic_id: {id}' into the file; otherwise move the folder out of the \
@@ -59,7 +58,7 @@ pub enum Incomplete {
         abbreviated_list(.0.iter())
     )]
     AbsentDirectories(Vec<AbsentDirectory>),
-    /// Partitions are on a disk that is not there, and the node has no other for records.
+    /// Partitions are on a missing disk, and the node has no other log directory.
     #[error(
         "{}. No log directory is left, since nothing is in {}, and records written there would be hidden once the disk \
         is back. Mount it. If it is lost for good, create an empty folder there for each of its partitions",
@@ -67,7 +66,6 @@ pub enum Incomplete {
         paths(empty)
     )]
     NoLogDirectory { empty: Vec<PathBuf>, absent: Vec<AbsentDirectory> },
-    /// The directory of the metadata log has lost its identity.
     #[error(
         "{} is missing or has no directory.id, so the owner of this directory is unknown. Restore it from a backup, or \
         write it by hand with the lines version=1, cluster.id=ID (as in another directory of this node, if it has one), \
@@ -84,7 +82,7 @@ pub enum Incomplete {
         directories.iter().map(|id| format!(" (directory.id={id})")).collect::<String>()
     )]
     Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
-    /// Folders are gone or empty, although checkpoints say that they had records.
+    /// Partition directories are missing or empty, although checkpoints show that they had records.
     #[error(
         "records are gone: nothing is left of {}, which had some. Restore from a backup what is missing. To go on with \
         empty partitions, whose offsets begin at 0 again, remove {}",

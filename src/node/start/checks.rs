@@ -1,7 +1,8 @@
-//! The directories of a lone node, compared with its metadata before anything is written.
+//! Compares the log directories of a standalone node with its metadata before anything is written.
 //!
-//! A member of a cluster fetches from the others what it lacks. A lone node has the only copy, so it refuses whatever
-//! would hide records or create their partition anew. What a crash can leave is never refused.
+//! A broker of a cluster fetches what it lacks from the other replicas. A standalone node has the only copy, so it
+//! rejects any state that would hide records or recreate their partition. A state that a crash can leave is never
+//! rejected.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
@@ -16,23 +17,22 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 use super::survey::{self, Survey};
 use crate::error::{Incomplete, StartError};
 
-/// As a replica's directory in the metadata: one that has failed, not known which.
+/// Kafka's `DirectoryId.LOST`: the replica is in a failed directory whose id is unknown.
 const LOST: Uuid = Uuid::ONE;
 
-/// What is amiss, and is no reason to refuse the start.
+/// Problems that do not prevent the start.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) absent: Vec<AbsentDirectory>,
-    /// Folders that have lost their `partition.metadata`, with the id that it had.
+    /// Partition directories that have lost their `partition.metadata`, each with its topic id.
     pub(super) lost_topic_ids: Vec<(PathBuf, Uuid)>,
 }
 
-/// What is compared.
 pub(super) struct LoneNode<'a> {
     pub(super) claimant: &'a Claimant,
     pub(super) found: &'a FoundMetadata,
     pub(super) surveys: &'a [Survey],
-    /// Whether a directory that was given cannot be read: it is offline, and no partition is created in its place.
+    /// Whether a configured directory is unreadable. It goes offline, and its partitions are not recreated elsewhere.
     pub(super) has_failed_directory: bool,
 }
 
@@ -91,14 +91,14 @@ impl LoneNode<'_> {
         }
     }
 
-    /// The folders with records that no partition of the metadata owns, with their topic ids; and the partitions whose
-    /// folders have no file at all. A folder that cannot be read is reported when its log is opened.
+    /// Returns the partition directories that have records but are not in the metadata, with their topic ids, and the
+    /// partitions whose directories are empty. An unreadable directory is reported when its log is opened.
     fn doubtful_folders(&self) -> (Vec<(&PartitionFolder, Option<Uuid>)>, HashSet<&TopicPartition>) {
         let (mut doubtful, mut emptied) = (Vec::new(), HashSet::new());
         for log in self.logs().filter(|log| log.kind == FolderKind::Current) {
             let Ok(id) = survey::topic_id(self.disk(), &log.path) else { continue };
             let topic = id.and_then(|id| self.found.image().topic_by_id(id));
-            // Under another name it is a copy, or else its partition is missing.
+            // Under another topic name it is a copy, or its partition is reported as missing.
             let is_known = topic.is_some_and(|topic| {
                 topic.name != log.partition.topic || topic.partitions.contains_key(&log.partition.partition)
             });
@@ -114,7 +114,7 @@ impl LoneNode<'_> {
         (doubtful, emptied)
     }
 
-    /// Lets only the folders of deleted topics be set aside. Returns those whose id can be restored.
+    /// Allows only the directories of deleted topics to become stray. Returns those whose topic id can be restored.
     fn check_owners(
         &self,
         doubtful: Vec<(&PartitionFolder, Option<Uuid>)>,
@@ -131,7 +131,7 @@ impl LoneNode<'_> {
             let was_name_removed = removed.names.contains(name);
             match (id, topic) {
                 (Some(id), _) if removed.ids.contains(&id) => {}
-                // A power cut can bring back the folder of a deleted topic whose id was never synced.
+                // A power cut can bring back the directory of a deleted topic whose id was never synced.
                 (None, _) if was_name_removed && !self.is_clean() => {}
                 (None, Some(topic)) if removed.is_complete && !was_name_removed => {
                     restorable.push((log.path.clone(), topic.id));
@@ -149,7 +149,7 @@ impl LoneNode<'_> {
         Err(Incomplete::UnknownPartitions { folders: unknown, metadata: self.claimant.folder() })
     }
 
-    /// This node's partitions without a log, each with the directory that the metadata has it in.
+    /// This node's partitions without a log, each with its assigned directory id.
     fn missing_partitions(&self, emptied: &HashSet<&TopicPartition>) -> Vec<(TopicPartition, Uuid)> {
         let node_id = self.claimant.node_id;
         let present: HashSet<_> =
@@ -168,7 +168,8 @@ impl LoneNode<'_> {
         missing
     }
 
-    /// Lets only partitions be created that never had a record. Returns the directories that hold the others.
+    /// Allows a partition to be created only if it never had a record. Returns the missing directories that hold the
+    /// others.
     fn check_missing(
         &self,
         missing: Vec<(TopicPartition, Uuid)>,
@@ -183,7 +184,7 @@ impl LoneNode<'_> {
         let (mut unlocated, mut folders, mut checkpoints) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
         for (partition, directory) in missing {
             let has_folder = emptied.contains(&partition);
-            // After a crash the checkpoints may still speak of a deleted topic of the same name.
+            // After a crash the checkpoints may still list a deleted topic of the same name.
             let may_be_stale = !self.is_clean() && removed.names.contains(partition.topic.as_str());
             if !has_folder && !directory.is_reserved() && !self.has_directory(directory) {
                 absent.entry(directory).or_default().push(partition);
@@ -222,10 +223,11 @@ impl LoneNode<'_> {
         self.registered_ids().iter().copied().filter(|id| !self.has_directory(*id))
     }
 
-    /// Whether a partition that the metadata has in no particular directory may lie on a disk that was not given.
+    /// Whether a partition without an assigned directory may be on a disk that was not given.
     fn may_be_on_absent_disk(&self, directory: Uuid) -> bool {
         let is_disk_absent = match self.registered_ids() {
-            // An old metadata.version has no directories, but a clean stop leaves a folder for every partition.
+            // An old metadata.version has no directory ids, but a clean shutdown leaves a directory for every
+            // partition.
             [] => self.is_clean(),
             _ => self.absent_ids().next().is_some(),
         };

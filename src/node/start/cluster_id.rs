@@ -1,11 +1,11 @@
-//! How a node with new directories learns the id of its cluster, before it writes one.
+//! Discovers the cluster id for a node whose directories are not formatted yet.
 //!
-//! It asks the voters, or the bootstrap servers, and takes the id that they have. Only when every other voter answers
-//! that it has none either is the cluster new, and the id derived from the list of voters. A voter that cannot be
-//! reached may have an id, and is waited for. This delays no new cluster, whose first election needs all voters too.
+//! The node queries the voters, or the bootstrap servers, and adopts their id. The cluster is new only if every other
+//! voter responds that it has no id either; the id is then derived from the list of voters. An unreachable voter may
+//! have an id, so the node waits for it. This does not delay a new cluster, whose first election needs all voters too.
 //!
-//! Meanwhile the node's controller listener answers ApiVersions with BROKER_NOT_AVAILABLE, which means "no id yet".
-//! That comes before any login, and Apache Kafka takes it for a node that is not up.
+//! Meanwhile the node's controller listener responds to ApiVersions with BROKER_NOT_AVAILABLE, which means "no id yet".
+//! That precedes authentication, and Apache Kafka treats it as a node that is not up.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,22 +32,21 @@ use super::quorum::of_voters;
 use crate::error::StartError;
 use crate::shutdown::DRAIN_PATIENCE;
 
-/// The answer to ApiVersions of a controller without a cluster id.
+/// The ApiVersions error of a controller without a cluster id.
 const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;
-/// The same of one that was given its id, and is still checking it.
+/// The ApiVersions error of a controller that was given its id and is still verifying it.
 const NOT_READY: ErrorCode = ErrorCode::NotController;
-/// More than any ApiVersions request takes.
+/// Larger than any ApiVersions request.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// When the wait is first mentioned in the log, and the pause before it is again for the same reason.
+/// The delay before the wait is first logged, and the interval at which the same reason is logged again.
 const FIRST_WARNING: Duration = Duration::from_secs(1);
 const WARNING_PAUSE: Duration = Duration::from_secs(30);
 
-/// A node that finds out which cluster it belongs to.
 pub(super) struct Inquiry {
     prepared: Prepared,
     listeners: Option<ControllerListeners>,
-    /// Open while the voters are asked.
+    /// Open while the voters are queried.
     gate: Option<Gate<Undecided>>,
     state: State,
 }
@@ -58,19 +57,19 @@ enum State {
     Waiting(String),
 }
 
-/// What one controller says.
+/// One controller's response.
 enum Said {
     Id {
         id: String,
         has_leader: bool,
     },
     NoId,
-    /// Why it says nothing.
+    /// Why there is no usable response.
     Nothing(String),
 }
 
 impl Inquiry {
-    /// Takes the id from the directories, or else asks the voters once.
+    /// Takes the id from the directories, or else queries the voters once.
     pub(super) async fn begin(
         prepared: Prepared,
         mut listeners: Option<ControllerListeners>,
@@ -97,7 +96,7 @@ impl Inquiry {
         has_voters && matches!(self.state, State::Waiting(_))
     }
 
-    /// Asks until the id is known, and hands back what it was begun with.
+    /// Retries until the id is known, and returns it with the arguments of [`Self::begin`].
     pub(super) async fn finish(
         mut self,
     ) -> Result<(Prepared, Option<ControllerListeners>, String), StartError> {
@@ -120,7 +119,7 @@ impl Inquiry {
                 (State::Waiting(_), None) => return Err(StartError::NoClusterId),
             };
             let now = clock.elapsed();
-            // A voter that is no broker has no registration to time out.
+            // A controller-only voter has no broker registration to time out.
             if now >= began.saturating_add(patience) && (quorum.is_broker || quorum.voters.is_empty()) {
                 return Err(StartError::UnknownCluster { waited: patience, why: why.clone() });
             }
@@ -136,7 +135,7 @@ impl Inquiry {
     }
 }
 
-/// Asks every controller once, and decides.
+/// Queries every controller once.
 async fn ask_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, StartError> {
     let derived = (!quorum.voters.is_empty()).then(|| of_voters(&quorum.voters).to_string());
     let answers = collect(prepared, quorum, derived.as_deref()).await;
@@ -169,7 +168,7 @@ async fn ask_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, St
             info!(cluster_id = id, "no voter has a cluster id: the cluster is new");
             Ok(State::Known(id))
         }
-        // The voters may have another list than this broker.
+        // The voters may be configured with a different list than this broker.
         (None, Some(_)) => Ok(State::Waiting("the voters have no cluster id yet".to_owned())),
         (None, None) => Err(StartError::NoClusterId),
     }
@@ -180,7 +179,7 @@ fn joins(id: String) -> State {
     State::Known(id)
 }
 
-/// What the controllers say, each with its name. The first that knows a leader speaks for the rest.
+/// The controllers' responses, each with its name. The first one that knows a leader is returned alone.
 async fn collect(prepared: &Prepared, quorum: &QuorumConfig, derived: Option<&str>) -> Vec<(String, Said)> {
     let voters = quorum.voters.iter().filter(|(id, _)| *id != prepared.examined.node_id);
     let servers = quorum.bootstrap.iter().filter(|_| quorum.voters.is_empty());
@@ -225,8 +224,8 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
         Ok(answer) => ErrorCode::from_wire(answer.error_code).name().to_owned(),
         Err(error) => error.to_string(),
     };
-    // DescribeCluster needs the right ALTER and, in Kafka, metadata.version 3.7. Without them a guess can still be
-    // tested: a Vote about no partition is refused for a wrong cluster id first, and as invalid otherwise.
+    // DescribeCluster needs the ALTER permission and, in Kafka, metadata.version 3.7. Without them the derived id can
+    // still be tested: a Vote without partitions is rejected first for a wrong cluster id, and otherwise as invalid.
     if let Some(id) = derived
         && let Ok(connection) = Connection::connect(address, options).await
     {
@@ -245,7 +244,7 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
     Said::Nothing(format!("does not tell its cluster id ({why}); give it with --cluster-id"))
 }
 
-/// The controller listener of a node that does not know its cluster: it answers ApiVersions with this error.
+/// The controller listener while the cluster id is unknown: it responds to ApiVersions with this error.
 struct Undecided(ErrorCode);
 
 impl Service for Undecided {

@@ -1,4 +1,5 @@
-//! Examines and locks a node's directories. A refusal leaves them as they are, without a new directory or lock file.
+//! Validates and locks a node's log directories. If they are rejected they stay unchanged, without a new directory or
+//! lock file.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,25 +18,25 @@ use super::checks::{Findings, LoneNode};
 use super::survey::Survey;
 use crate::error::{Incomplete, StartError};
 
-/// The node id of a directory that has none, where nobody gives one.
+/// The node id if neither the directories nor the configuration have one.
 const DEFAULT_NODE_ID: i32 = 1;
 
-/// What the directories say, found fit to start on.
+/// What the validated directories contain.
 pub(super) struct Examined {
     pub(super) node_id: i32,
-    /// `None` where all of them are new.
+    /// `None` if all directories are new.
     pub(super) cluster_id: Option<String>,
     pub(super) found: FoundMetadata,
-    /// A member of a cluster has records, and no metadata log.
+    /// The node has records but no metadata log.
     pub(super) has_lost_metadata: bool,
-    /// Empty directories that probably stand for a disk that is not mounted: what is written there would be hidden
-    /// once it is.
+    /// Empty directories that are probably the mount point of an unmounted disk: mounting it would hide what is written
+    /// there.
     unused: Vec<PathBuf>,
     lost_topic_ids: Vec<(PathBuf, Uuid)>,
 }
 
-/// Locks the directories that the node runs on. `may_lack_disks` lets it start with the partitions of a missing disk
-/// offline: a server has others to serve, while a command would only wait for them.
+/// Locks the node's directories. With `may_lack_disks` the partitions of a missing disk start offline: a server has
+/// other partitions to serve, while a command would only wait for them.
 pub(super) fn lock(
     disk: &Arc<dyn Disk>,
     config: &BrokerConfig,
@@ -72,8 +73,8 @@ pub(super) fn lock(
     Ok((directories, examined))
 }
 
-/// Locking creates the directory and its lock file, so where one is missing, the examination comes first as well.
-/// Returns the directories that are not to be opened.
+/// Locking creates the directory and its lock file, so if one is missing, validation also runs before locking. Returns
+/// the directories that must not be opened.
 fn examine_before_creating(
     disk: &dyn Disk,
     paths: &[PathBuf],
@@ -95,7 +96,7 @@ fn examine_before_creating(
     }
     match examine() {
         Ok(examined) => Ok(examined.unused),
-        // Another process has begun to write there, and what was read may be half done.
+        // Another process has started to write there, so what was read may be incomplete.
         Err(_) if others.iter().any(has_lock_file) => Ok(Vec::new()),
         Err(refusal) => Err(refusal),
     }
@@ -152,7 +153,7 @@ fn examine(
     Ok(Examined { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
 }
 
-/// A directory without an id is not the voter that its metadata log names, but the fault is in `meta.properties`.
+/// A directory without an id does not match the voter in its metadata log, but the real fault is in `meta.properties`.
 fn blame_properties(error: ControllerError, home: &Survey) -> StartError {
     let (node_id, directory_id) = match &error {
         ControllerError::OtherDirectory { node_id, found, .. } if home.id().is_none() => {
@@ -166,7 +167,8 @@ fn blame_properties(error: ControllerError, home: &Survey) -> StartError {
     Incomplete::NoProperties { file: home.path.join(META_PROPERTIES_FILE), node_id, directory_id }.into()
 }
 
-/// The directories that can be read. The others go offline when they are opened, but for that of the metadata.
+/// Scans the readable directories. The others go offline when they are opened, except that the metadata directory must
+/// be readable.
 fn survey_all(
     disk: &dyn Disk,
     paths: &[PathBuf],
@@ -199,14 +201,13 @@ fn identity(surveys: &[Survey], config: &BrokerConfig) -> Result<(i32, Option<St
     Ok((node_id, cluster_id))
 }
 
-/// The log directories with nothing in them.
 fn empty_log_dirs(surveys: &[Survey], config: &BrokerConfig) -> Vec<PathBuf> {
     let log_dirs = surveys.iter().filter(|survey| config.log_dirs.contains(&survey.path));
     log_dirs.filter(|survey| survey.is_new()).map(|survey| survey.path.clone()).collect()
 }
 
 impl Examined {
-    /// Writes `partition.metadata` where a folder has lost it, and only one topic has ever had its name.
+    /// Rewrites a lost `partition.metadata`, if only one topic has ever had that name.
     pub(super) fn restore_topic_ids(&self, directories: &LogDirectories) -> Result<(), StorageError> {
         for (folder, id) in &self.lost_topic_ids {
             let Some(directory) = folder.parent().and_then(|path| directories.at(path)) else { continue };

@@ -1,4 +1,4 @@
-//! The sockets that a node binds, and the addresses that it tells others.
+//! The listeners that a node binds, and the endpoints that it advertises.
 
 use std::sync::Arc;
 
@@ -15,11 +15,10 @@ use tracing::info;
 
 use crate::error::StartError;
 
-/// How many connections may wait to be accepted at least. Thousands of clients come back at once after a start, and one that
-/// finds no room tries again a second later.
+/// The minimum listen backlog. Thousands of clients reconnect together after a start, and one that finds the backlog
+/// full retries only a second later.
 const BACKLOG_MIN: i32 = 4_096;
 
-/// The listeners for clients.
 pub(super) fn bind_clients(
     config: &BrokerConfig,
     certificates: &Certificates,
@@ -37,7 +36,7 @@ fn bind(
     Ok(Listener::bind(name, address, backlog)?.with_tls(certificates.of_listener(name)))
 }
 
-/// The listeners for the quorum, and the runtime that serves them.
+/// The controller listeners, and the runtime that serves them.
 pub(super) struct ControllerListeners {
     /// Their names, and their addresses with the real ports.
     addresses: Vec<(String, ListenAddress)>,
@@ -47,7 +46,7 @@ pub(super) struct ControllerListeners {
 }
 
 impl ControllerListeners {
-    /// `None` for a node that is alone, or no controller.
+    /// `None` on a standalone or broker-only node.
     pub(super) fn bind(
         config: &BrokerConfig,
         certificates: &Certificates,
@@ -92,7 +91,7 @@ impl ControllerListeners {
         self.addresses.iter().map(|(_, address)| address.clone()).collect()
     }
 
-    /// Has `service` answer on them until the gate is closed.
+    /// Serves them with `service` until the gate is closed.
     pub(super) fn serve<S: Service>(
         &mut self,
         service: Arc<S>,
@@ -109,14 +108,14 @@ impl ControllerListeners {
     }
 }
 
-/// What the configuration says of a controller's listener: nobody listens there while the node is alone, but
-/// another broker finds it in the directory.
+/// The advertised controller endpoint. A standalone node does not listen there, but records it for a broker that takes
+/// the directory over.
 pub(super) fn controller_endpoint(config: &BrokerConfig) -> Option<BrokerEndpoint> {
     let advertised = config.advertised_listeners.iter().find(|advertised| advertised.controller)?;
     Some(endpoint(advertised, None))
 }
 
-/// What clients are told: the advertised addresses, with the real port where 0 was asked for.
+/// The advertised client endpoints, with the bound port in place of port 0.
 pub(super) fn endpoints(config: &BrokerConfig, listeners: &[Listener]) -> Vec<BrokerEndpoint> {
     let clients = config.advertised_listeners.iter().filter(|advertised| !advertised.controller);
     clients

@@ -1,4 +1,5 @@
-//! The first writes of a start: the directories are claimed, and the controller takes up the metadata log.
+//! The first writes of a start: the directories are formatted if they are new, and the controller opens the metadata
+//! log.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::quorum::member_options;
 use crate::error::StartError;
 use crate::lifecycle::Registration;
 
-/// The metadata, open; the logs are not yet.
+/// A node whose controller runs and whose partition logs are not open yet.
 pub(super) struct Opened {
     pub(super) node_id: i32,
     pub(super) cluster_id: String,
@@ -25,9 +26,9 @@ pub(super) struct Opened {
     pub(super) directories: Arc<LogDirectories>,
     pub(super) controller: Controller,
     pub(super) logins: Arc<Logins>,
-    /// What clients are told.
+    /// The advertised client endpoints.
     endpoints: Vec<BrokerEndpoint>,
-    /// Its topics were made under the settings of a broker that was not klamm.
+    /// Its topics were created under the configuration of a broker other than klamm.
     is_adopted: bool,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
@@ -87,7 +88,7 @@ fn warn_of_unusable_tokens(image: &Image, config: &BrokerConfig) {
     }
 }
 
-/// What this node says of itself in this life.
+/// The registration of this incarnation.
 pub(super) fn registration(opened: &Opened) -> Registration {
     let Opened { node_id, config, directories, .. } = opened;
     Registration {
@@ -102,7 +103,7 @@ pub(super) fn registration(opened: &Opened) -> Registration {
     }
 }
 
-/// The configuration for a directory whose topics were made by a server.properties of Kafka.
+/// The configuration for a directory whose topics were created under a server.properties of Kafka.
 fn adopted(config: BrokerConfig) -> BrokerConfig {
     let (config, kept_in_doubt) = config.with_unknown_file();
     if !kept_in_doubt.is_empty() {
@@ -116,7 +117,7 @@ fn adopted(config: BrokerConfig) -> BrokerConfig {
     config
 }
 
-/// The configuration for a cluster with so many access control entries: they are in force unless somebody says otherwise.
+/// If the cluster has ACLs, they are enforced unless the configuration explicitly turns the authorizer off.
 fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
     if acls == 0 || config.authorizer.is_some() {
         return config;

@@ -1,6 +1,6 @@
-//! How a node starts: sockets bound, directories examined and locked, the cluster's id learned, metadata replayed,
-//! logs opened, clients accepted. A refusal of the directories changes no byte of them, and any later error leaves none
-//! marked clean.
+//! Starts a node: binds the listeners, validates and locks the log directories, discovers the cluster id, replays the
+//! metadata, opens the logs and accepts clients. Rejected directories stay unchanged, and any later error leaves none
+//! of them marked clean.
 
 mod broker;
 mod checks;
@@ -32,22 +32,18 @@ use crate::controller_only::{LoneController, RunningController};
 use crate::error::StartError;
 use crate::running::{Part, Ready, RunningNode, Serving};
 
-/// What a broker is started with.
 pub struct NodeOptions {
-    /// The configuration: directories and listeners are in it.
     pub config: BrokerConfig,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// The disk under every directory.
     pub disk: Arc<dyn Disk>,
-    /// Whether it listens at all: the embedded mode only attaches.
+    /// `false` for the embedded broker, whose connections are only attached.
     pub listens: bool,
     /// Whether [`RunningNode::know_schemas_by`] follows the start.
     pub awaits_schemas: bool,
 }
 
 impl NodeOptions {
-    /// The machine's clock and disk.
+    /// With the system clock and the real disk.
     #[must_use]
     pub fn new(config: BrokerConfig) -> Self {
         Self {
@@ -60,11 +56,11 @@ impl NodeOptions {
     }
 }
 
-/// A node whose directories are locked and found fit. Nothing is written in them yet.
+/// A node whose directories are locked and validated. Nothing has been written to them yet.
 struct Prepared {
     config: BrokerConfig,
     clock: Arc<dyn Clock>,
-    /// What clients are told.
+    /// The advertised client endpoints.
     endpoints: Vec<BrokerEndpoint>,
     rules: Rules,
     certificates: Arc<Certificates>,
@@ -74,7 +70,7 @@ struct Prepared {
 }
 
 impl RunningNode {
-    /// Starts a broker. It serves when this returns.
+    /// Starts a node. It serves requests when this returns.
     pub fn start(options: NodeOptions) -> Boxed<'static, Result<Self, StartError>> {
         Box::pin(Self::open(options))
     }
@@ -129,7 +125,7 @@ impl RunningNode {
     }
 }
 
-/// Runs a step that blocks for as long as the disk takes. It may report on each of thousands of partitions.
+/// Runs a step that blocks on disk I/O. It may log a line for each of thousands of partitions.
 async fn blocking<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, StartError> + Send + 'static,
 ) -> Result<T, StartError> {
@@ -137,8 +133,8 @@ async fn blocking<T: Send + 'static>(
     outcome.map_err(|error| StartError::Broken(error.to_string()))?
 }
 
-/// Waits for the cluster's id, starts the controller and opens its listeners: the others of the quorum must get in
-/// before this node can be registered.
+/// Waits for the cluster id, starts the controller and opens its listeners: the other voters must be able to connect
+/// before this node can register.
 async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<ControllerListener>), StartError> {
     let (prepared, controllers, cluster_id) = inquiry.finish().await?;
     let opened = blocking(move || metadata::open(prepared, cluster_id)).await?;
@@ -150,8 +146,8 @@ async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<ControllerLis
     Ok((opened, listener))
 }
 
-/// A node that is no broker is ready once it listens, even without a cluster id: the other voters may be started only
-/// then.
+/// A controller-only node is ready once it listens, even without a cluster id: the other voters may be started only
+/// after that.
 async fn start_controller(inquiry: Inquiry, watched: Option<Watched>) -> Result<LoneController, StartError> {
     let Prepared { certificates, directories, clock, .. } = inquiry.prepared();
     let mut controller =

@@ -1,4 +1,4 @@
-//! The id of a new cluster, and what a node's quorum is started with.
+//! The id of a new cluster, and the quorum options that follow from a node's configuration.
 
 use klamm_config::{BrokerConfig, ControllerAddress, ListenAddress, QuorumConfig};
 use klamm_controller::MemberOptions;
@@ -27,7 +27,7 @@ pub(super) fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
     }
 }
 
-/// FNV-1a, mixed once more so that every bit counts.
+/// FNV-1a with a final mix, so that every input bit affects every output bit.
 fn hash(text: &str, salt: u64) -> u64 {
     let mut hash = 0xcbf2_9ce4_8422_2325_u64 ^ salt.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     for byte in text.bytes() {
@@ -38,7 +38,6 @@ fn hash(text: &str, salt: u64) -> u64 {
     hash ^ (hash >> 31)
 }
 
-/// What the quorum's thread is started with.
 pub(super) fn member_options(
     quorum: &QuorumConfig,
     config: &BrokerConfig,

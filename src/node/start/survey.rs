@@ -1,4 +1,4 @@
-//! What one of a node's directories holds, read without locking, creating or changing anything.
+//! Scans one log directory without locking, creating or changing anything.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -16,16 +16,16 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 /// The checkpoints that list every log of a directory.
 const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];
 
-/// One directory. One that does not exist is empty.
+/// The contents of one log directory. A missing directory is empty.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) path: PathBuf,
     pub(super) meta: Option<MetaProperties>,
-    /// The broker epoch in its clean mark.
+    /// The broker epoch in `.kafka_cleanshutdown`.
     pub(super) clean_epoch: Option<i64>,
     pub(super) has_metadata_log: bool,
     has_checkpoints: bool,
-    /// The folders of partitions, without those that are deleted or set aside.
+    /// The partition directories, except deleted and stray ones.
     pub(super) logs: Vec<PartitionFolder>,
 }
 
@@ -56,7 +56,7 @@ impl Survey {
         let meta =
             read_small(disk, &file).map_err(unreadable(&file))?.map(|bytes| MetaProperties::parse(&bytes));
         survey.meta = meta.transpose().map_err(|source| DirectoryError::Properties { path: file, source })?;
-        // 'rm -r DIR/*' leaves the mark, which says nothing of a directory that is new again.
+        // 'rm -r DIR/*' leaves `.kafka_cleanshutdown` behind, which means nothing in an unformatted directory.
         if survey.meta.is_some() {
             let file = path.join(CLEAN_SHUTDOWN_FILE);
             let mark = read_small(disk, &file).map_err(unreadable(&file))?;
@@ -69,26 +69,24 @@ impl Survey {
         self.meta.as_ref()?.directory_id
     }
 
-    /// Whether nothing of a node is in it.
     pub(super) fn is_new(&self) -> bool {
         self.meta.is_none() && self.logs.is_empty() && !self.has_metadata_log
     }
 
-    /// Whether a node has served from it. A start that was cut short, or a formatting, leaves only `meta.properties`.
+    /// Whether a node has served from it. An interrupted start, or formatting, leaves only `meta.properties`.
     pub(super) fn was_served(&self) -> bool {
         self.clean_epoch.is_some() || self.meta.is_some() && self.has_checkpoints
     }
 
-    /// Whether any partition in it has records.
     pub(super) fn has_records(&self, disk: &dyn Disk) -> bool {
         self.logs.iter().any(|log| has_records(disk, &log.path).unwrap_or(true))
     }
 
-    /// The partitions that its checkpoints have records of, each with the file that says so.
+    /// The partitions that have records according to its checkpoints, each with the checkpoint file.
     pub(super) fn checkpointed(&self, disk: &dyn Disk) -> Vec<(TopicPartition, PathBuf)> {
         let mut found = Vec::new();
         for file in CHECKPOINTS.map(|name| self.path.join(name)) {
-            // One that cannot be read is reported when the directory is opened.
+            // An unreadable checkpoint is reported when the directory is opened.
             let offsets = read_small(disk, &file).ok().flatten().and_then(|bytes| parse_offsets(&bytes).ok());
             let written = offsets.into_iter().flatten().filter(|(_, offset)| *offset > Offset::ZERO);
             found.extend(written.map(|(partition, _)| (partition, file.clone())));
@@ -97,7 +95,7 @@ impl Survey {
     }
 }
 
-/// Whether a segment in the folder has any bytes.
+/// Whether any segment of the partition is non-empty.
 pub(super) fn has_records(disk: &dyn Disk, folder: &Path) -> Result<bool, StorageError> {
     for entry in disk.list(folder).map_err(unreadable(folder))? {
         if let Some((_, Suffix::Log)) = parse_file_name(&entry.name) {
@@ -110,7 +108,7 @@ pub(super) fn has_records(disk: &dyn Disk, folder: &Path) -> Result<bool, Storag
     Ok(false)
 }
 
-/// The id in the folder's `partition.metadata`; `None` where that is missing or damaged.
+/// The topic id in `partition.metadata`; `None` if the file is missing or corrupt.
 pub(super) fn topic_id(disk: &dyn Disk, folder: &Path) -> io::Result<Option<Uuid>> {
     let bytes = read_small(disk, &folder.join(PARTITION_METADATA_FILE))?;
     Ok(bytes.and_then(|bytes| parse_partition_metadata(&bytes).ok()))
