@@ -4,7 +4,6 @@ use std::path::Path;
 
 use klamm_cli_base::directory::refuse_partition_folder;
 use klamm_cli_base::embedded::{Embedded, StartOptions};
-pub(crate) use klamm_node::embedded::{Holder, unwritable_partition};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
 use klamm_types::Boxed;
 
@@ -45,8 +44,8 @@ fn warn_of_other_files(dir: &Path) {
         && !dir.join(META_PROPERTIES_FILE).exists()
     {
         tracing::warn!(
-            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. Give -d a \
-            folder of its own",
+            "{} is not a log directory yet, and has other files such as {other}: topics will be stored among them. \
+            Give -d a directory of its own",
             dir.display()
         );
     }

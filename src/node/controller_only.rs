@@ -132,7 +132,7 @@ async fn abort(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
 async fn register(controller: Controller, registration: Registration, clock: Arc<dyn Clock>) {
     while let Err(code) = lifecycle::register_controller(&controller, &registration).await {
         if !lifecycle::has_no_leader(code) {
-            warn!(code = code.name(), "this node is not registered as a controller yet; it keeps trying");
+            warn!(code = code.name(), "this node is not registered as a controller yet; retrying");
         }
         clock.wait(RETRY_PAUSE).await;
     }

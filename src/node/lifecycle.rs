@@ -132,10 +132,10 @@ pub(crate) async fn register(
                     // The broker can serve without it.
                     warn!(
                         code = code.name(),
-                        "the active controller refuses to register this node as a controller"
+                        "the active controller rejected this node's controller registration"
                     );
                 }
-                info!(epoch = answer.broker_epoch, "registered");
+                info!(epoch = answer.broker_epoch, "broker registered");
                 return Ok(answer.broker_epoch);
             }
             ErrorCode::NotController
@@ -212,7 +212,7 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
                     () = core.stopping() => return,
                 }
             }
-            code => warn!(code = code.name(), "the controller refuses this broker's heartbeat"),
+            code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
         }
         let interval_ms = u64::try_from(core.config().cluster.heartbeat_interval_ms).unwrap_or(1);
         let is_open = *unfenced.borrow();
@@ -257,5 +257,5 @@ pub(crate) async fn hand_over(core: &Core, registration: &Registration) {
         }
         core.clock.wait(CATCH_UP_PAUSE).await;
     }
-    warn!("the controller did not move all leaderships to other brokers in time");
+    warn!("controlled shutdown timed out: the controller did not move all leaderships to other brokers");
 }

@@ -79,7 +79,7 @@ impl OwnTls {
         let is_for_this_node = self.certificates.node.parent() == Some(&*self.folder);
         if config.quorum.is_some() && is_for_this_node && !self.folder.join("authority.pem").exists() {
             warn!(
-                "this node makes a certificate authority of its own in {}, and the other nodes will not trust it: give \
+                "this node is creating its own certificate authority in {}, and the other nodes will not trust it: give \
                 each node '--tls=DIR' with the same DIR, or a copy of authority.pem before its first start",
                 self.folder.display()
             );

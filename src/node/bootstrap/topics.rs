@@ -124,7 +124,7 @@ fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> R
                 && usize::try_from(asked) != Ok(has)
             {
                 warn!(
-                    "topic {name} is there already and keeps its {}, not {asked}; 'klamm topics alter' adds partitions",
+                    "topic {name} already exists and keeps its {}, not {asked}; 'klamm topics alter' adds partitions",
                     plural(has, "partition")
                 );
             }

@@ -45,7 +45,7 @@ struct OwnUser {
 }
 
 #[derive(Debug, Error)]
-#[error("the cluster does not take user {user}: {why}")]
+#[error("cannot create user {user}: {why}")]
 pub struct OwnUsersError {
     user: String,
     why: String,
@@ -98,7 +98,8 @@ impl OwnUsers {
             }
             if is_known && !user.is_given && !fits(Hash::Sha256) {
                 warn!(
-                    "user {name} has another password than {}: write it there, or give the user a new one with \
+                    "user {name} has a different password than the one in {}: write it there, or give the user a new \
+                    one with \
                     'klamm users passwd {name}'",
                     user.files.java.display()
                 );
@@ -117,7 +118,7 @@ impl OwnUsers {
                 }
             }
             has_changed = true;
-            info!("user {name} can log in");
+            info!("SCRAM credentials stored for user {name}");
         }
         if has_changed {
             core.partitions_made().await;

@@ -86,7 +86,7 @@ impl Holder {
             Ok(listening) => Some(Box::new(listening)),
             Err(error) => {
                 debug!(
-                    "no other command can use {} meanwhile: cannot make its socket: {error}",
+                    "no other command can use {} meanwhile: cannot create its socket: {error}",
                     dir.display()
                 );
                 None
@@ -196,7 +196,7 @@ impl Acceptor {
         let request = match directory.receive(&stream).await? {
             Ok(request) => request,
             Err(why) => {
-                warn!(uid, "a process is refused at the directory's socket: {why}");
+                warn!(uid, "rejected a connection to the directory's socket: {why}");
                 return write_line(&mut stream, &format!("refused {why}")).await;
             }
         };

@@ -141,8 +141,8 @@ impl Dial for Access {
             return Ok(());
         }
         Err(io::Error::other(format!(
-            "{}: the disk is full, so that groups and transactions cannot be stored: delete topics (klamm topics delete), trim \
-            records (klamm offsets trim), or give it more room",
+            "{}: the disk is full, so groups and transactions cannot be stored: delete topics (klamm topics delete), trim \
+            records (klamm offsets trim), or add disk space",
             self.dir.display()
         )))
     }

@@ -200,7 +200,7 @@ impl SocketDirectory {
     fn check(&self, line: &str, proof: Option<OwnedFd>) -> Result<Request, &'static str> {
         const UNKNOWN: &str = "it is another version of klamm, which does not know the request";
         if !proof.is_some_and(|proof| self.is_writable_lock(&proof.into())) {
-            return Err("only who may write the directory's files may use its socket");
+            return Err("using the socket requires write access to the directory");
         }
         let (name, directory) =
             line.strip_prefix(PREFIX).and_then(|rest| rest.trim_end().split_once(' ')).ok_or(UNKNOWN)?;

@@ -27,17 +27,18 @@ pub enum Incomplete {
     NoMetadata { folder: PathBuf, used: PathBuf },
     /// The metadata log has lost records that were synced; `witnesses` are the files that show it.
     #[error(
-        "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: its end is cut off \
-        or damaged. Restore the folder from a backup. To go on without the lost changes to topics, settings and \
-        rights, remove {}",
+        "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
+        or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
+        configurations and ACLs, remove {}",
         folder.display(),
         paths(witnesses)
     )]
     MetadataCut { folder: PathBuf, end: Offset, reached: Offset, witnesses: Vec<PathBuf> },
     /// Partition directories have records, but the metadata neither has nor has deleted their partitions.
     #[error(
-        "there are records in {}, but the metadata log in {} has no such partition: it has lost its end, or is older \
-        than they are, or another node's. Restore it from a backup, or move what does not belong here out of the log \
+        "there are records in {}, but the metadata log in {} has no such partition: it is truncated, is older than \
+        the records, or belongs to another node. Restore it from a backup, or move what does not belong here out of \
+        the log \
         directory; 'klamm dump-segment' reads the records there",
         paths(folders),
         metadata.display()
@@ -45,8 +46,8 @@ pub enum Incomplete {
     UnknownPartitions { folders: Vec<PathBuf>, metadata: PathBuf },
     /// A partition directory has records, but not the id of its topic.
     #[error(
-        "{} does not have the id of topic {topic}, so the records beside it would be set aside. If they are this \
-        topic's, write the lines 'version: 0' and 'topic_id: {id}' into the file; otherwise move the folder out of the \
+        "{} does not have the id of topic {topic}, so the records beside it would be set aside as stray. If they are this \
+        topic's, write the lines 'version: 0' and 'topic_id: {id}' into the file; otherwise move the partition out of the \
         log directory",
         file.display()
     )]
@@ -61,7 +62,7 @@ pub enum Incomplete {
     /// Partitions are on a missing disk, and the node has no other log directory.
     #[error(
         "{}. No log directory is left, since nothing is in {}, and records written there would be hidden once the disk \
-        is back. Mount it. If it is lost for good, create an empty folder there for each of its partitions",
+        is back. Mount it. If it is permanently lost, create an empty directory there for each of its partitions",
         abbreviated_list(absent.iter()),
         paths(empty)
     )]
@@ -77,14 +78,16 @@ pub enum Incomplete {
     /// Partitions are in none of the directories, and the metadata does not say where they were.
     #[error(
         "none of the given directories has {}, and a log directory of this node seems to be missing{}. Mount its disk, \
-        and give all directories to 'klamm serve'. If it is lost for good, create an empty folder for each such partition",
+        and give all directories to 'klamm serve'. If it is permanently lost, create an empty directory for each \
+        such partition",
         abbreviated_list(partitions.iter()),
         directories.iter().map(|id| format!(" (directory.id={id})")).collect::<String>()
     )]
     Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
     /// Partition directories are missing or empty, although checkpoints show that they had records.
     #[error(
-        "records are gone: nothing is left of {}, which had some. Restore from a backup what is missing. To go on with \
+        "records are lost: {} had records, but is now missing or empty. Restore from a backup what is missing. To \
+        continue with \
         empty partitions, whose offsets begin at 0 again, remove {}",
         paths(folders),
         paths(checkpoints)

@@ -30,14 +30,14 @@ pub enum StartError {
     /// The directories do not hold what this node had: serving them would lose records.
     #[error(transparent)]
     Incomplete(#[from] Incomplete),
-    #[error("the directory belongs to node {found}, but node {asked} was asked for (--node, node.id)")]
+    #[error("the directory belongs to node {found}, but node {asked} is configured (--node, node.id)")]
     NodeId {
         /// In `meta.properties`.
         found: i32,
         /// In the configuration.
         asked: i32,
     },
-    #[error("the directory belongs to cluster {found}, but {asked} was asked for (--cluster-id)")]
+    #[error("the directory belongs to cluster {found}, but {asked} is configured (--cluster-id)")]
     ClusterId {
         /// In `meta.properties`.
         found: String,
@@ -59,11 +59,11 @@ pub enum StartError {
     UnknownCluster { waited: Duration, why: String },
     /// The configured id of a new directory differs from that of the running cluster.
     #[error(
-        "the quorum belongs to cluster {found}, but {asked} was asked for (INCONSISTENT_CLUSTER_ID): correct \
+        "the quorum belongs to cluster {found}, but {asked} is configured (INCONSISTENT_CLUSTER_ID): correct \
         --cluster-id, or leave it out"
     )]
     OtherCluster { found: String, asked: String },
-    #[error("the controller refuses to register this broker: {} ({})", .0.message(), .0.name())]
+    #[error("the controller rejected this broker's registration: {} ({})", .0.message(), .0.name())]
     Registration(ErrorCode),
     #[error("the quorum had no leader within {} (initial.broker.registration.timeout.ms)", print_duration(*.0))]
     NoLeader(Duration),

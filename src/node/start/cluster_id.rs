@@ -215,7 +215,7 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
     let connection = match Connection::connect(address, options).await {
         Ok(connection) => connection,
         Err(ConnectionError::Refused { code: NO_ID, .. }) => return Said::NoId,
-        Err(error) => return Said::Nothing(format!("does not answer ({})", leaderless::reason(error))),
+        Err(error) => return Said::Nothing(format!("does not respond ({})", leaderless::reason(error))),
     };
     let why = match describe_cluster(&connection).await {
         Ok(answer) if answer.error_code == 0 && !answer.cluster_id.is_empty() => {
@@ -241,7 +241,7 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
             _ => {}
         }
     }
-    Said::Nothing(format!("does not tell its cluster id ({why}); give it with --cluster-id"))
+    Said::Nothing(format!("does not report its cluster id ({why}); give it with --cluster-id"))
 }
 
 /// The controller listener while the cluster id is unknown: it responds to ApiVersions with this error.

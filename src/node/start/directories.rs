@@ -65,8 +65,8 @@ pub(super) fn lock(
     }
     if examined.has_lost_metadata {
         warn!(
-            "{} has no metadata log, but this node has records: it waits for the leader of its cluster, and forms no \
-            new one. If all voters say this, check that their disks are mounted",
+            "{} has no metadata log, but this node has records: it waits for the leader of its cluster, and will not \
+            form a new cluster. If all voters log this, check that their disks are mounted",
             config.metadata_log_dir.display()
         );
     }

@@ -53,7 +53,7 @@ impl ControllerListeners {
     ) -> Result<Option<Self>, StartError> {
         let Some(quorum) = &config.quorum else {
             for controller in config.controller_listeners() {
-                info!(address = %controller.address, "a lone node opens no controller listener");
+                info!(address = %controller.address, "a standalone node opens no controller listener");
             }
             return Ok(None);
         };

@@ -82,7 +82,8 @@ fn warn_of_unusable_tokens(image: &Image, config: &BrokerConfig) {
     let tokens = image.delegation_tokens().len();
     if tokens > 0 && config.tokens.secret_key.is_none() {
         warn!(
-            "the cluster has {tokens} delegation tokens, and nobody can log in by them: delegation.token.secret.key is not \
+            "the cluster has {tokens} delegation tokens, but clients cannot authenticate with them: \
+            delegation.token.secret.key is not \
             set"
         );
     }
@@ -125,13 +126,13 @@ fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
     match config.with_unknown_authorizer() {
         Some(config) => {
             warn!(
-                "the cluster has {acls} ACLs, and they are in force. Name who may do everything with \
-                --set super.users=User:NAME, or turn them off with --set authorizer.class.name="
+                "the cluster has {acls} ACLs, and they are enforced. Name the super users with \
+                --set super.users=User:NAME, or disable ACLs with --set authorizer.class.name="
             );
             config
         }
         None => {
-            warn!("the cluster has {acls} ACLs, and they are not in force: authorizer.class.name is not set");
+            warn!("the cluster has {acls} ACLs, and they are not enforced: authorizer.class.name is not set");
             config
         }
     }
