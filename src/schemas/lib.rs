@@ -10,6 +10,7 @@ mod budget;
 pub mod difference;
 pub mod json;
 pub mod parsed;
+mod percent;
 pub mod prefix;
 pub mod protobuf;
 pub mod registry;

@@ -424,7 +424,7 @@ impl Loader<'_> {
     fn find(&mut self, address: &str, fragment: &str, document: usize) -> Result<Option<Place>, Invalid> {
         let is_pointer = fragment.is_empty() || fragment.starts_with('/');
         if address.is_empty() && is_pointer {
-            return Ok(Some((document, unescaped(fragment))));
+            return Ok(Some((document, crate::percent::decode_lossy(fragment))));
         }
         let names = match &mut self.names {
             Some(names) => names,
@@ -434,7 +434,7 @@ impl Loader<'_> {
         let around =
             if address.is_empty() { Some((document, String::new())) } else { names.place(address, base) };
         let place = around.and_then(|(document, around)| match is_pointer {
-            true => Some((document, around + &unescaped(fragment))),
+            true => Some((document, around + &crate::percent::decode_lossy(fragment))),
             false => Some((document, names.anchors.get(&(document, fragment))?.clone())),
         });
         spend(&mut self.path_bytes, base.len() + place.as_ref().map_or(0, |(_, path)| path.len()))?;
@@ -556,17 +556,4 @@ fn number(object: &Map<String, Value>, key: &str) -> Option<f64> {
 
 fn escaped(key: &str) -> String {
     key.replace('~', "~0").replace('/', "~1")
-}
-
-/// A fragment of an address: `%` and two digits stand for a byte.
-fn unescaped(fragment: &str) -> String {
-    let mut bytes = Vec::with_capacity(fragment.len());
-    let mut rest = fragment.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let coded = (*first == b'%').then(|| after.get(..2)).flatten();
-        let coded = coded.and_then(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok());
-        bytes.push(coded.unwrap_or(*first));
-        rest = if coded.is_some() { &after[2..] } else { after };
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
 }

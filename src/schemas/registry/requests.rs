@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{Record, Refusal, State, Subject};
-use crate::Kind;
+use crate::{Kind, percent};
 
 /// What a request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,28 +54,8 @@ impl From<Value> for Decision {
     }
 }
 
-/// Text in which `%` and two digits stand for a byte.
-fn decoded(text: &str, has_plus: bool) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        let digits = (*first == b'%').then(|| after.get(..2)).flatten();
-        match digits.and_then(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()) {
-            Some(byte) => {
-                bytes.push(byte);
-                rest = &after[2..];
-            }
-            None => {
-                bytes.push(if has_plus && *first == b'+' { b' ' } else { *first });
-                rest = after;
-            }
-        }
-    }
-    bytes
-}
-
 fn of_query(text: &str) -> String {
-    String::from_utf8_lossy(&decoded(text, true)).into_owned()
+    percent::decode_lossy(&text.replace('+', " "))
 }
 
 impl Request<'_> {
@@ -114,7 +94,7 @@ impl Request<'_> {
         let Some((name, rest)) = path.strip_prefix("contexts/").and_then(|rest| rest.split_once('/')) else {
             return (None, path);
         };
-        let name = String::from_utf8_lossy(&decoded(name, false)).into_owned();
+        let name = percent::decode_lossy(name);
         (Some(Subject::new(&format!(":.{}:", name.trim_matches(':').trim_start_matches('.')))), rest)
     }
 
@@ -134,7 +114,7 @@ impl Request<'_> {
     /// The parts of the path behind its context, decoded.
     fn steps(&self) -> Result<Vec<String>, Refusal> {
         let step = |step: &str| {
-            String::from_utf8(decoded(step, false))
+            String::from_utf8(percent::decode(step))
                 .map_err(|_| Refusal::new(42208, format!("The name {step} is not coded as UTF-8")))
         };
         self.split_context().1.split('/').map(step).collect()
