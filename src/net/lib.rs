@@ -22,7 +22,6 @@ pub mod listener;
 pub mod outbox;
 pub mod outgoing;
 pub mod quotas;
-mod repeats;
 pub mod socket;
 pub mod tls;
 

@@ -18,7 +18,6 @@ use tracing::{debug, info, warn};
 use super::budget::Budget;
 use super::connection::{Closed, Connection};
 use super::quotas::{ConnectionQuotas, Place, Refused};
-use super::repeats::Repeats;
 use super::socket::Socket;
 use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
@@ -233,8 +232,6 @@ struct Shared<S> {
     clock: ClockHandle,
     stop: watch::Sender<Stop>,
     alive: mpsc::Sender<()>,
-    /// Handshakes that failed: nodes that do not trust each other try a hundred times a second.
-    failed: Repeats,
 }
 
 struct ClockHandle(Arc<dyn Clock>);
@@ -266,8 +263,7 @@ impl<S: Service> Gate<S> {
         let stop = watch::Sender::new(Stop::No);
         let clock = ClockHandle(clock);
         let (limits, held) = (Arc::new(limits), Arc::new(Semaphore::new(HELD_MAX)));
-        let failed = Repeats::default();
-        let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive, failed };
+        let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive };
         Self { shared: Arc::new(shared), drained }
     }
 
@@ -410,19 +406,6 @@ fn greet<S: Service>(
                 let connection = open(&shared, Socket::Tls(Box::new(stream)), &peer);
                 drop(shared);
                 connection.run(reading_stops(&mut stop)).await
-            }
-            Err(closed) if closed.is_misbehaviour() => {
-                let line = (peer.ip, &*peer.listener, closed.to_string());
-                match shared.failed.take(line, shared.clock.0.elapsed()) {
-                    None => return,
-                    Some(0) => {}
-                    Some(more) => warn!(
-                        peer = &*peer.address,
-                        listener = &*peer.listener,
-                        "{more} more connections from there failed as the next one"
-                    ),
-                }
-                closed
             }
             Err(closed) => closed,
         };
