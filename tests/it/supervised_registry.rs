@@ -318,8 +318,8 @@ async fn sasl_and_acls_of_the_configuration_apply_beside_an_internal_plaintext_l
 #[tokio::test]
 async fn anonymous_clients_have_only_their_own_acls() {
     let dir = tempfile::tempdir().unwrap();
-    on_directory(dir.path(), &["acls", "allow", "ANONYMOUS", "read", "topic:_schemas"]);
     let broker = Broker::start(dir.path(), &settings(&[AUTHORIZER]));
+    on_directory(dir.path(), &["acls", "allow", "ANONYMOUS", "read", "topic:_schemas"]);
     assert_eq!(broker.client().statuses().await, [200, 403]);
 }
 
