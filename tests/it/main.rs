@@ -22,6 +22,7 @@ mod crashes;
 mod damage;
 mod deep_schemas;
 mod disks;
+mod docs;
 mod dump_segment;
 mod every_message;
 mod exporter;
