@@ -1,4 +1,4 @@
-//! `klamm registry`: schemas over HTTP, kept in a topic.
+//! `klamm registry`: a schema registry that stores its schemas in a topic.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -16,10 +16,11 @@ use klamm_registry::supervised::{self, protocol::SUPERVISED_VARIABLE};
 use klamm_registry::{Authenticator, ClusterAuthenticator, GROUP, RegistryOptions, RunningRegistry, TOPIC};
 use tokio::net::TcpListener;
 
-/// Keep schemas of records: a registry that Confluent's clients know
+/// Run a Confluent-compatible schema registry
 ///
-/// The schemas are in the topic _schemas, as Confluent's registry keeps them: each can take over from the other. Several
-/// processes with the same topic elect one that writes, and each answers. Prints `ready …` on stdout once it answers.
+/// Schemas are stored in the topic _schemas in the format of Confluent's registry, so either can take over from the
+/// other. Processes that share a topic elect a leader, which writes; all of them serve requests. Prints `ready …` on
+/// stdout once it accepts requests.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -37,19 +38,20 @@ pub struct Args {
     #[arg(long, value_name = "HOST")]
     advertise: Option<String>,
 
-    /// Have clients log in as users of the cluster; they may read and change schemas as they may read and write the topic
+    /// Authenticate clients as users of the cluster; reading and changing schemas requires the Read and Write
+    /// permissions on the topic
     #[arg(long)]
     login: bool,
 
-    /// Encrypt connections: a file with the certificate, PEM or PKCS12
+    /// Enable TLS with the certificate in this file, PEM or PKCS12
     #[arg(long, value_name = "FILE")]
     certificate: Option<PathBuf>,
 
-    /// The certificate's private key, where another file has it
+    /// The certificate's private key, if it is in a separate file
     #[arg(long, value_name = "FILE", requires = "certificate")]
     key: Option<PathBuf>,
 
-    /// Topic that has the schemas
+    /// Topic that stores the schemas
     #[arg(long, value_name = "TOPIC", default_value = TOPIC)]
     topic: String,
 
@@ -57,10 +59,6 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Serves until a signal comes.
-///
-/// # Errors
-/// Where no broker answers, the address cannot be listened at, or the topic cannot be used.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     klamm_observe::log_to_stderr("info");
     if std::env::var_os(SUPERVISED_VARIABLE).is_some() {
@@ -129,7 +127,7 @@ async fn serve(
     let local = listener.local_addr()?;
     if !local.ip().is_loopback() && logins.is_none() {
         tracing::warn!(
-            "the registry ({local}) has no login: whoever reaches it may read and change schemas. --login asks for one"
+            "the registry ({local}) has no authentication: anyone who reaches it can read and change schemas. --login enables it"
         );
     }
     let scheme = if tls.is_some() { "https" } else { "http" };
@@ -155,7 +153,7 @@ async fn serve(
     let exit = loop {
         tokio::select! {
             asked = signals.next_of_service() => if let Some(exit) = asked { break exit },
-            () = registry.failed() => anyhow::bail!("the registry has ended; the log lines above say why"),
+            () = registry.failed() => anyhow::bail!("the registry has failed; see the log lines above"),
         }
     };
     registry.stop().await;

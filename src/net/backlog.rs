@@ -1,7 +1,7 @@
-//! Readers of a backlog wait for the disk, and nobody else waits with them.
+//! Keeps a fetch that misses the page cache from delaying other connections.
 //!
-//! `sendfile` blocks on pages that are not in memory, whatever the socket says. A thread of the runtime that blocks holds up
-//! its own tasks, and all sockets while the other threads sleep. So it hands its work to another thread first.
+//! `sendfile` blocks on uncached pages even on a non-blocking socket. A blocked runtime thread stalls its own tasks,
+//! and all sockets if the other threads sleep, so it hands its work to another thread first.
 
 use std::fs::File;
 use std::io::IoSliceMut;
@@ -10,10 +10,11 @@ use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
-/// So many ranges in a row have to be cached before a reader counts as caught up: the kernel reads ahead of one that is not.
+/// A reader counts as caught up after this many cached ranges in a row. One hit proves nothing, because the kernel
+/// reads ahead.
 const CACHED_RANGES_MIN: u8 = 32;
 
-/// Does what may wait for the disk, while another thread serves the runtime.
+/// Runs `read`, which may block on the disk, while another thread serves the runtime.
 pub fn wait_for_disk<T>(read: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => block_in_place(read),
@@ -21,15 +22,16 @@ pub fn wait_for_disk<T>(read: impl FnOnce() -> T) -> T {
     }
 }
 
-/// Whether a connection reads from the disk.
+/// Tracks whether a connection is reading from the disk.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
-    /// How many more ranges are expected to.
+    /// How many more ranges are expected to miss the page cache.
     ranges_left: u8,
 }
 
 impl Backlog {
-    /// Calls `send`, which reads `file` up to the byte at `last`. Whoever found the range has read its beginning.
+    /// Calls `send`, which reads `file` up to position `last`. The start of the range is cached, because the lookup has
+    /// read it.
     pub(super) fn send<T>(&mut self, file: &File, last: u64, send: impl FnOnce() -> T) -> T {
         if self.ranges_left == 0 && is_cached(file, last) {
             return send();
@@ -42,7 +44,7 @@ impl Backlog {
     }
 }
 
-/// `true` also where the system cannot tell.
+/// Also `true` if the system cannot tell.
 fn is_cached(file: &File, position: u64) -> bool {
     preadv2(file, &mut [IoSliceMut::new(&mut [0])], position, ReadWriteFlags::NOWAIT) != Err(Errno::AGAIN)
 }

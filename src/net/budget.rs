@@ -1,8 +1,7 @@
-//! One count of bytes that all connections share: requests being received and answers waiting in memory.
+//! The memory budget that all connections share, for requests being received and responses waiting to be sent.
 //!
-//! `used <= capacity`, but for one connection at a time that may overdraw: whoever holds the overdraft can
-//! finish its frame, so that many half-received frames cannot block each other for ever. At worst the
-//! broker holds `capacity` and one largest frame.
+//! `used <= capacity`, except that one connection at a time may overdraw to finish its frame, so that half-received
+//! frames cannot deadlock. At worst the broker holds `capacity` plus one frame of the maximum size.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -24,27 +23,24 @@ struct Shared {
 }
 
 impl Budget {
-    /// A budget of `capacity` bytes.
     #[must_use]
     pub fn new(capacity: usize) -> Self {
         let shared = Shared { capacity, used: 0, overdrawn: false, waiting: Vec::new() };
         Self { shared: Arc::new(Mutex::new(shared)) }
     }
 
-    /// An empty share of it.
     #[must_use]
     pub fn share(&self) -> Share {
         Share { budget: self.clone(), taken: 0, overdraws: false }
     }
 
-    /// How many bytes are taken now.
     #[must_use]
     pub fn used(&self) -> usize {
         self.shared.lock().used
     }
 }
 
-/// What one connection has taken; given back when dropped.
+/// One connection's part of the budget; released on drop.
 #[derive(Debug)]
 pub struct Share {
     budget: Budget,
@@ -53,8 +49,8 @@ pub struct Share {
 }
 
 impl Share {
-    /// Takes more, or less, so that `bytes` are taken. `false`: not now; `waker` is called when bytes have
-    /// been given back.
+    /// Grows or shrinks the share to `bytes`. Returns `false` if the budget is exhausted; `waker` is woken when bytes
+    /// are released.
     pub fn set(&mut self, bytes: usize, waker: &Waker) -> bool {
         if bytes == self.taken {
             return true;
@@ -82,7 +78,6 @@ impl Share {
         true
     }
 
-    /// Gives everything back.
     pub fn release(&mut self) {
         if self.taken > 0 {
             let given_back = self.set(0, Waker::noop());

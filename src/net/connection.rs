@@ -1,8 +1,7 @@
-//! One connection: one task that reads, serves and writes.
+//! A client connection: one task that reads requests, serves them and writes responses.
 //!
-//! One task holds both halves, so that a request that can be answered at once costs no wake-up of another
-//! task, and requests that came together are answered in one write. Futures of waiting answers are polled
-//! from the start, each in its place; an answer leaves when all before it have left.
+//! With both halves in one task, an immediate response wakes no other task, and requests that arrived together are
+//! answered in one write. Delayed responses are polled from the start, and sent in request order.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -23,48 +22,38 @@ use super::socket::Socket;
 use super::tls::HandshakeError;
 use super::{Answer, Limits, Peer, Piece, Reply, Served, Service};
 
-/// Why a connection ended.
 #[derive(Debug, Error)]
 pub enum Closed {
-    /// The peer closed it between two frames.
     #[error("the client closed the connection")]
     ByPeer,
-    /// The peer closed it inside a frame.
     #[error("the client closed the connection in the middle of a request")]
     InsideFrame,
-    /// What came was no frame.
     #[error("{0}")]
     Frame(#[from] FrameError),
-    /// The peer and the listener did not agree on TLS.
     #[error("{0}")]
     Handshake(#[from] HandshakeError),
-    /// The handshake did not end.
     #[error("the client did not finish the TLS handshake within {0:?} of connecting")]
     SlowHandshake(Duration),
-    /// The service refused what came.
+    /// The service rejected a request.
     #[error("{0}")]
     Refused(String),
-    /// The socket failed, or a file of an answer did.
+    /// The socket failed, or reading a file for a response did.
     #[error("{0}")]
     Io(#[from] io::Error),
-    /// Nothing moved for too long.
     #[error("the connection was idle for {0:?} (connections.max.idle.ms)")]
     Idle(Duration),
-    /// The first request did not come.
     #[error("the client sent no complete request within {0:?} of connecting")]
     NoRequest(Duration),
-    /// The login did not end.
-    #[error("the client did not log in within {0:?} of connecting")]
+    #[error("the client did not complete SASL authentication within {0:?} of connecting")]
     NoLogin(Duration),
-    /// A frame took too long.
     #[error("the client sent only part of a request within {0:?}")]
     SlowFrame(Duration),
-    #[error("the broker is stopping")]
+    #[error("the broker is shutting down")]
     Stopping,
 }
 
 impl Closed {
-    /// Whether the peer did something that deserves a line in the log.
+    /// Whether the cause deserves a warning in the log.
     #[must_use]
     pub fn is_misbehaviour(&self) -> bool {
         match self {
@@ -85,7 +74,7 @@ impl Closed {
     }
 }
 
-/// The bytes of memory an answer holds while it waits for its turn.
+/// The memory that a queued response occupies.
 fn memory_bytes(answer: &Answer) -> usize {
     let (Answer::Send(pieces) | Answer::Hold { pieces, .. } | Answer::Last { pieces, .. }) = answer else {
         return 0;
@@ -93,14 +82,13 @@ fn memory_bytes(answer: &Answer) -> usize {
     pieces.iter().map(|piece| if let Piece::Bytes(bytes) = piece { bytes.len() } else { 0 }).sum()
 }
 
-/// A connection between [`Connection::new`] and its end.
 pub struct Connection<S: Service> {
     socket: Socket,
     reader: FrameReader,
     service: Arc<S>,
     session: S::Session,
     answers: VecDeque<Served>,
-    /// The requests that `answers` stand for.
+    /// The number of requests that the queued responses cover.
     unanswered: usize,
     waiting_count: usize,
     /// The memory of `answers`.
@@ -109,14 +97,13 @@ pub struct Connection<S: Service> {
     share: Share,
     limits: Arc<Limits>,
     watch: Watch,
-    /// Set while the client is over a quota.
+    /// Set while the client is throttled.
     hold: Option<Hold>,
-    /// Set when nothing more is read: the reason becomes the connection's end once the answers are out.
+    /// Set when reading has stopped. The connection closes with this reason once the responses are sent.
     ending: Option<Closed>,
 }
 
 impl<S: Service> Connection<S> {
-    /// Puts a service behind an accepted socket.
     pub fn new(
         socket: Socket,
         peer: &Peer,
@@ -143,8 +130,8 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Serves until the peer, a limit or `stop` ends it. When `stop` resolves, what has been read is still
-    /// answered.
+    /// Serves until the peer, a limit or `stop` ends the connection. Requests that were read before `stop` still get
+    /// their responses.
     pub async fn run(mut self, stop: impl Future<Output = ()> + Send) -> Closed {
         let mut stop = std::pin::pin!(stop);
         std::future::poll_fn(|context| {
@@ -170,7 +157,7 @@ impl<S: Service> Connection<S> {
         self.watch.poll_expired(context, state, &self.limits, &self.reader)
     }
 
-    /// Reads, serves and writes until nothing can move.
+    /// Reads, serves and writes until no progress is possible.
     fn poll_serve(&mut self, context: &mut Context<'_>) -> Result<Poll<Closed>, Closed> {
         loop {
             self.collect_answers(context);
@@ -190,19 +177,19 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Whether the peer has to wait: too many answers, or too many bytes, are on their way.
+    /// Whether reading must pause because too many responses or bytes are queued.
     fn is_full(&mut self, context: &Context<'_>) -> bool {
         let memory = self.queued_bytes + self.outbox.memory_bytes();
         self.owes_enough() || !self.share.set(charged(memory) + self.reader.charged_bytes(), context.waker())
     }
 
-    /// Whether the peer has to wait because its client is over a quota.
+    /// Whether reading must pause because the client is throttled.
     fn is_held(&mut self, context: &mut Context<'_>) -> bool {
         self.hold.take_if(|hold| hold.poll_end(context).is_ready());
         self.hold.is_some()
     }
 
-    /// Holds the peer back from now on, unless it already is for longer.
+    /// Throttles the connection, unless it is throttled for longer already.
     fn hold_for(&mut self, pause: Duration) {
         let end = self.watch.clock.elapsed().saturating_add(pause);
         if self.hold.as_ref().is_none_or(|hold| hold.end() < end) {
@@ -225,7 +212,7 @@ impl<S: Service> Connection<S> {
             }
             Poll::Ready(0) if self.reader.is_partial() => Err(Closed::InsideFrame),
             Poll::Ready(0) => {
-                // A peer that only closed its sending side still gets what it asked for.
+                // A peer that closed only its sending side still gets its responses.
                 self.ending = Some(Closed::ByPeer);
                 self.service.hang_up(&mut self.session);
                 Ok(Poll::Ready(()))
@@ -237,7 +224,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Hands the whole frames that are in the buffer to the service; whether there was any.
+    /// Passes the complete frames in the buffer to the service. Returns whether there were any.
     fn serve_frames(&mut self, context: &mut Context<'_>) -> bool {
         let mut served = false;
         while self.reader.is_partial() && self.ending.is_none() && self.hold.is_none() && !self.owes_enough()
@@ -253,7 +240,7 @@ impl<S: Service> Connection<S> {
         served
     }
 
-    /// Has the next frame served, or a run of frames; `false` until one is whole.
+    /// Serves the next frame or run of frames. Returns `false` if none is complete.
     fn serve_next(&mut self, context: &mut Context<'_>) -> Result<bool, FrameError> {
         let stranger = self.service.stranger(&self.session);
         let frames = self.reader.frames(self.limits.unanswered_max - self.unanswered);
@@ -294,7 +281,7 @@ impl<S: Service> Connection<S> {
         self.answers.push_back(Served { frames, reply });
     }
 
-    /// Polls what waits and moves the answers whose turn has come to the outbox.
+    /// Polls delayed responses, and moves those at the front of the queue to the outbox.
     fn collect_answers(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
             for Served { reply, .. } in &mut self.answers {
@@ -327,7 +314,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Answers nothing that was asked later.
+    /// Closes the connection without responding to later requests.
     fn end(&mut self, reason: String) {
         self.ending = Some(Closed::Refused(reason));
         self.answers.clear();
@@ -345,35 +332,35 @@ impl<S: Service> Connection<S> {
     }
 }
 
-/// Small answers cost nothing in the shared count: its lock is not taken for every request.
+/// Small responses are not charged, so that the budget's lock is not taken for every request.
 fn charged(memory_bytes: usize) -> usize {
     if memory_bytes < 256 << 10 { 0 } else { memory_bytes }
 }
 
-/// What a connection is at when nothing moves.
+/// What a connection is waiting for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// The broker owes an answer: no deadline.
+    /// The broker owes a response; there is no deadline.
     Serving,
-    /// A frame has begun.
+    /// A frame is partly received.
     Receiving,
-    /// The peer has to read, or to ask.
+    /// The peer must read or send.
     Quiet,
 }
 
-/// Watches the clock with one timer that is set anew only when it fires, or when a connection wakes up after a rest.
+/// Enforces the timeouts with one timer, which is reset only when it fires or when an idle connection becomes active.
 struct Watch {
     clock: Arc<dyn Clock>,
     timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     opened_at: Duration,
     moved: u64,
     frames: u64,
-    /// The peer has to log in yet.
+    /// The peer has not authenticated yet.
     is_stranger: bool,
-    /// What was seen last, and since when it has not changed.
+    /// The last observed progress, unchanged since `since`.
     seen: (State, u64, u64),
     since: Duration,
-    /// Nothing moved between two looks, and the timer waits for all of the idle time.
+    /// There was no progress between two checks, so the timer waits for the whole idle timeout.
     is_resting: bool,
 }
 
@@ -393,7 +380,7 @@ impl Watch {
         }
     }
 
-    /// Resolves when a deadline has passed; else leaves a timer behind that looks again.
+    /// Resolves when a deadline has passed; otherwise arms the timer for the next check.
     fn poll_expired(
         &mut self,
         context: &mut Context<'_>,
@@ -420,7 +407,7 @@ impl Watch {
         }
     }
 
-    /// When to look again, or why the connection is over.
+    /// When to check again, or why the connection has timed out.
     fn deadline(
         &mut self,
         now: Duration,
@@ -428,7 +415,7 @@ impl Watch {
         limits: &Limits,
         reader: &FrameReader,
     ) -> Result<Duration, Closed> {
-        // Bytes of one frame that trickle in do not make it younger: frames count, not bytes.
+        // Progress is counted in frames, so that trickling bytes do not extend a frame's deadline.
         let seen = match state {
             State::Receiving => (state, 0, self.frames),
             _ => (state, self.moved, self.frames),

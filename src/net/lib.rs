@@ -1,16 +1,14 @@
-//! The network's edge: listeners, one task a connection, frames in, pieces out; and one connection out
-//! ([`outgoing`]).
+//! The network layer: listeners, client connections, connections to other nodes ([`outgoing`]), TLS and HTTP.
 //!
-//! A connection reads frames of `size i32, payload`, hands each to the [`Service`] in the order of arrival,
-//! and writes the answers in that order, while later requests are already being served. What this module
-//! promises:
-//! - no allocation follows from a declared length alone: buffers grow with the bytes that came;
-//! - a frame that is none (negative, empty or oversize length, a TLS hello, HTTP) closes its connection with
-//!   one log line and costs nobody else anything;
-//! - at most [`Limits::unanswered_max`] requests of a connection are unanswered, and the bytes of requests
-//!   and answers in memory stay within a budget per connection and one overall: beyond it a connection is
-//!   not read, and TCP tells its peer;
-//! - answers carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
+//! A connection reads frames of `size i32, payload`, passes each to the [`Service`] in order of arrival, and writes the
+//! responses in that order while later requests are already being served. Guarantees:
+//! - A declared length alone allocates nothing: buffers grow with the bytes received.
+//! - An invalid frame (negative, empty or oversized length, a TLS hello, HTTP) closes its connection with one log line
+//!   and affects no other.
+//! - At most [`Limits::unanswered_max`] requests of a connection are in flight. Requests and responses in memory stay
+//!   within a budget per connection and an overall one; beyond it the connection is not read, and TCP applies
+//!   backpressure.
+//! - Responses can carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
 
 pub mod backlog;
 pub mod budget;
@@ -37,23 +35,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_security::Principal;
 
-/// A stretch of an answer: bytes in memory, or a range of a file that is sent without being read here.
+/// Part of a response: bytes in memory, or a file range that is sent without being read here.
 #[derive(Clone)]
 pub enum Piece {
-    /// Bytes in memory.
     Bytes(Bytes),
-    /// `len` bytes of `file` from `position`. The file may be renamed or unlinked meanwhile, but not cut.
+    /// `len` bytes of `file` from `position`. The file may be renamed or unlinked meanwhile, but not truncated.
     File {
         file: Arc<File>,
-        /// Where the range begins.
         position: u64,
-        /// How long it is.
         len: usize,
     },
 }
 
 impl Piece {
-    /// How many bytes will be sent.
     #[must_use]
     pub fn len(&self) -> usize {
         match self {
@@ -62,7 +56,6 @@ impl Piece {
         }
     }
 
-    /// Whether there is nothing to send.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
@@ -78,38 +71,34 @@ impl fmt::Debug for Piece {
     }
 }
 
-/// What becomes of one request.
+/// The outcome of one request.
 #[derive(Debug)]
 pub enum Answer {
-    /// These pieces, size prefix included, are written in the request's turn.
+    /// The response, including its size prefix.
     Send(Vec<Piece>),
-    /// As [`Answer::Send`]. Then nothing is read from the connection for `pause`: its client is over a quota.
+    /// Sends the response, and then throttles the connection: nothing is read for `pause`.
     Hold {
-        /// Nothing, where the request has no answer.
+        /// Empty if the request has no response.
         pieces: Vec<Piece>,
-        /// Counted from when it is the answer's turn.
+        /// Counted from when the response reaches the front of the queue.
         pause: Duration,
     },
-    /// The request has no answer (Produce with acks=0).
+    /// The request has no response (Produce with acks=0).
     Silence,
-    /// The connection ends when the answers before this one are written. `reason` is logged.
-    Close {
-        /// What the peer did, for the log.
-        reason: String,
-    },
-    /// As [`Answer::Close`], but the peer is still told these pieces.
+    /// Closes the connection after the earlier responses are written. `reason` is logged.
+    Close { reason: String },
+    /// Sends a final response, and then closes the connection.
     Last { pieces: Vec<Piece>, reason: String },
 }
 
-/// An answer, or the future of one.
+/// An outcome, or the future of one.
 pub enum Reply {
     Now(Answer),
-    /// Waits for something. It is polled from the start, whatever stands before it in the queue.
+    /// Polled from the start, even while earlier responses are pending.
     Later(Pin<Box<dyn Future<Output = Answer> + Send>>),
 }
 
 impl Reply {
-    /// The answer, whenever it is there.
     pub async fn answered(self) -> Answer {
         match self {
             Self::Now(answer) => answer,
@@ -127,51 +116,48 @@ impl fmt::Debug for Reply {
     }
 }
 
-/// Frames that follow each other and share a reply.
+/// Consecutive frames that share a reply.
 #[derive(Debug)]
 pub struct Served {
-    /// How many frames: at least one.
+    /// At least one.
     pub frames: usize,
-    /// The answers to all of them.
     pub reply: Reply,
 }
 
-/// Who is on the other end, and through which door it came.
+/// The client of a connection, and the listener that accepted it.
 #[derive(Debug, Clone)]
 pub struct Peer {
     /// The listener's name, `PLAINTEXT` unless configured otherwise.
     pub listener: Arc<str>,
     /// The peer's address as shown in logs.
     pub address: Arc<str>,
-    /// The peer's host as shown in answers: an IP address, or nothing on a Unix socket.
+    /// `None` on a Unix socket.
     pub ip: Option<IpAddr>,
-    /// Who it is, as far as that is proved.
+    /// Anonymous until the client has authenticated.
     pub principal: Arc<Principal>,
 }
 
 impl Peer {
-    /// Somebody who has proved nothing yet.
     #[must_use]
     pub fn new(listener: Arc<str>, address: Arc<str>, ip: Option<IpAddr>) -> Self {
         Self { listener, address, ip, principal: Arc::new(Principal::anonymous()) }
     }
 }
 
-/// What stands behind the connections: the broker.
+/// What serves the requests: a broker or a controller.
 pub trait Service: Send + Sync + 'static {
-    /// What is remembered of one connection.
+    /// The state of one connection.
     type Session: Send + 'static;
 
-    /// A connection has been accepted.
     fn open(&self, peer: &Peer) -> Self::Session;
 
-    /// What holds until the peer has proved who it is; `None` once it has, or need not.
+    /// The limits that apply until the peer has authenticated; `None` afterwards, or if it need not.
     fn stranger(&self, _: &Self::Session) -> Option<Stranger> {
         None
     }
 
-    /// Offers the whole frames that have been read, before the first of them is given to [`Service::call`]. A service may
-    /// serve some at the front together, where they lie.
+    /// Offers all complete frames before the first goes to [`Service::call`]. The service may serve some at the front
+    /// together, without copying them.
     fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames<'_>) -> Option<Vec<Served>> {
         None
     }
@@ -180,10 +166,10 @@ pub trait Service: Send + Sync + 'static {
     /// that order happens before it returns.
     fn call(self: &Arc<Self>, session: &mut Self::Session, frame: Bytes) -> Reply;
 
-    /// The peer sends no more, and is probably gone. Its answers that wait are still sent.
+    /// The peer has closed its sending side. Pending responses are still sent.
     fn hang_up(&self, _: &mut Self::Session) {}
 
-    /// Whether [`Service::spent`] has to be told.
+    /// Whether [`Service::spent`] must be called.
     fn limits_time(&self) -> bool {
         false
     }
@@ -192,33 +178,33 @@ pub trait Service: Send + Sync + 'static {
     fn spent(&self, _: &Self::Session, _time: Duration) {}
 }
 
-/// A peer that has to log in first: it has [`Limits::first_request_max`] for all of it.
+/// Limits for a peer that has not authenticated. It has [`Limits::first_request_max`] to do so.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stranger {
-    /// What a frame of it may measure.
+    /// The allowed frame sizes.
     pub frame_bytes: RangeInclusive<usize>,
 }
 
-/// What one connection may use. Times are measured on the broker's clock.
+/// The limits of one connection. Times are measured on the broker's clock.
 #[derive(Debug, Clone)]
 pub struct Limits {
     /// The largest frame (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
-    /// How many requests may wait for their answers.
+    /// The maximum number of in-flight requests.
     pub unanswered_max: usize,
-    /// How many bytes of answers may wait in memory before the connection is no longer read.
+    /// Reading pauses while more bytes of responses than this wait in memory.
     pub answer_bytes_max: usize,
     /// A connection on which nothing moves for this long is closed (`connections.max.idle.ms`).
     pub idle_max: Duration,
-    /// The first request must be there in full this long after the connection was accepted. A TLS handshake may take
-    /// as long before.
+    /// The deadline for the first complete request, from accepting the connection. A TLS handshake has the same time
+    /// before.
     pub first_request_max: Duration,
-    /// A frame that has begun must be whole this long after, and a second later for each
-    /// [`frames::SLOWEST_BYTES_PER_SECOND`] received.
+    /// The deadline for a partly received frame. It grows by a second for each [`frames::SLOWEST_BYTES_PER_SECOND`]
+    /// received.
     pub partial_frame_max: Duration,
-    /// `socket.send.buffer.bytes` where it was set; else the kernel chooses.
+    /// `socket.send.buffer.bytes`; `None` leaves it to the kernel.
     pub send_buffer_bytes: Option<usize>,
-    /// `socket.receive.buffer.bytes` where it was set; else the kernel chooses.
+    /// `socket.receive.buffer.bytes`; `None` leaves it to the kernel.
     pub receive_buffer_bytes: Option<usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Doors to the broker: bound sockets, and the task that accepts on each.
+//! Listeners: bound sockets, the task that accepts on each, and the orderly shutdown of their connections.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdTcpListener, ToSocketAddrs as _};
@@ -24,43 +24,27 @@ use super::{Limits, Peer, Service};
 
 /// How long to wait when the process has no file descriptor left for a connection.
 pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
-/// How many refused connections are kept open for a while; more are closed at once.
+/// How many throttled connections are held open before closing; further ones are closed immediately.
 const HELD_MAX: usize = 1_000;
 
-/// What says where clients find a broker.
 const LISTEN: &str = "--listen";
 
-/// Why nothing can listen at an address.
 #[derive(Debug, Error)]
 pub enum BindError {
-    /// Another program listens there.
     #[error("{address} is already in use by another program; stop it or listen elsewhere ({flag} HOST:PORT)")]
     InUse {
-        /// Where was to be listened.
         address: ListenAddress,
-        /// What names another address.
+        /// The flag that sets this address.
         flag: &'static str,
     },
-    /// The host name means no address.
     #[error("{address}: the host name does not resolve: {error}")]
-    Unresolved {
-        /// Where was to be listened.
-        address: ListenAddress,
-        /// What the resolver says.
-        error: io::Error,
-    },
-    /// Anything else the system says.
+    Unresolved { address: ListenAddress, error: io::Error },
     #[error("cannot listen on {address}: {error}")]
-    Io {
-        /// Where was to be listened.
-        address: ListenAddress,
-        /// What the system says.
-        error: io::Error,
-    },
+    Io { address: ListenAddress, error: io::Error },
 }
 
 impl BindError {
-    /// The same where another flag than `--listen` names the address.
+    /// Names `flag` instead of `--listen` in the error message.
     #[must_use]
     pub fn advising(self, flag: &'static str) -> Self {
         match self {
@@ -70,7 +54,6 @@ impl BindError {
     }
 }
 
-/// A bound socket.
 #[derive(Debug)]
 pub struct Listener {
     name: Arc<str>,
@@ -85,13 +68,12 @@ enum Inner {
     Unix(UnixListener, #[expect(dead_code, reason = "acts when it is dropped")] UnlinkOnDrop),
 }
 
-/// The socket file goes with its listener.
+/// Removes the socket file when the listener is dropped.
 #[derive(Debug)]
 struct UnlinkOnDrop(PathBuf);
 
 impl Drop for UnlinkOnDrop {
     fn drop(&mut self) {
-        // Gone already is as good.
         let _ = std::fs::remove_file(&self.0);
     }
 }
@@ -119,13 +101,11 @@ impl Listener {
         Ok(Self { name: name.into(), address: bound, inner, tls: None })
     }
 
-    /// The same listener, speaking TLS where there is any.
     #[must_use]
     pub fn with_tls(self, tls: Option<Arc<TlsServer>>) -> Self {
         Self { tls, ..self }
     }
 
-    /// The listener's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
@@ -137,7 +117,7 @@ impl Listener {
         &self.address
     }
 
-    /// The socket alone, where it is one of TCP.
+    /// `None` for a Unix socket.
     #[must_use]
     pub fn into_tcp(self) -> Option<TcpListener> {
         match self.inner {
@@ -171,7 +151,7 @@ fn bind_tcp(
     failed: impl Fn(io::Error) -> BindError,
 ) -> Result<StdTcpListener, BindError> {
     if host.is_empty() {
-        // Every interface of both families; IPv4 alone where the machine has no IPv6.
+        // All interfaces of both families, or only IPv4 if the machine has no IPv6.
         return listen_on(([0; 16], port).into(), backlog)
             .or_else(|_| listen_on(([0; 4], port).into(), backlog))
             .map_err(failed);
@@ -194,7 +174,7 @@ fn listen_on(address: SocketAddr, backlog: i32) -> io::Result<StdTcpListener> {
     Ok(socket.into())
 }
 
-/// Binds a socket file; one that nobody listens on any more is replaced.
+/// Binds a socket file, replacing a stale one.
 fn bind_unix(path: &Path) -> io::Result<StdUnixListener> {
     let listener = match StdUnixListener::bind(path) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
@@ -213,7 +193,7 @@ fn bind_unix(path: &Path) -> io::Result<StdUnixListener> {
 /// Serves a connected stream as if it had been accepted, or closes it if the broker has stopped.
 pub type Attacher = Arc<dyn Fn(Socket, Peer) + Send + Sync>;
 
-/// What every connection of a broker shares, and the means to end them all.
+/// Accepts and owns all connections of a node, like Kafka's `SocketServer`.
 #[derive(Debug)]
 pub struct Gate<S> {
     shared: Arc<Shared<S>>,
@@ -226,7 +206,7 @@ struct Shared<S> {
     service: Arc<S>,
     limits: Arc<Limits>,
     quotas: ConnectionQuotas,
-    /// Room for connections that are refused and not closed yet.
+    /// Permits for rejected connections that are not closed yet.
     held: Arc<Semaphore>,
     budget: Budget,
     clock: ClockHandle,
@@ -242,7 +222,6 @@ impl std::fmt::Debug for ClockHandle {
     }
 }
 
-/// How far a stop has gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stop {
     No,
@@ -251,7 +230,6 @@ enum Stop {
 }
 
 impl<S: Service> Gate<S> {
-    /// A gate in front of `service`.
     pub fn new(
         service: Arc<S>,
         limits: Limits,
@@ -267,7 +245,7 @@ impl<S: Service> Gate<S> {
         Self { shared: Arc::new(shared), drained }
     }
 
-    /// Accepts on `listener` until the gate closes.
+    /// Accepts on `listener` until shutdown.
     pub fn open(&self, listener: Listener) {
         let shared = Arc::clone(&self.shared);
         let alive = self.shared.alive.clone();
@@ -297,15 +275,15 @@ impl<S: Service> Gate<S> {
         })
     }
 
-    /// Closes the listeners, answers what has been read, and ends every connection; waits for that no
-    /// longer than `patience`.
+    /// Closes the listeners, responds to the requests that were read, and closes every connection. Waits at most for
+    /// the given time.
     pub async fn close(mut self, patience: Duration) {
         self.shared.stop.send_replace(Stop::Reading);
         let clock = Arc::clone(&self.shared.clock.0);
         drop(self.shared);
         tokio::select! {
             _ = self.drained.recv() => {}
-            () = clock.wait(patience) => warn!("clients had not taken all of their answers after {patience:?}"),
+            () = clock.wait(patience) => warn!("closing connections with responses still unsent after {patience:?}"),
         }
     }
 }
@@ -335,17 +313,20 @@ fn admit<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener, socket: Socke
     }
 }
 
-/// Closes a connection that its address may not have; later, where the address is to make them more slowly.
+/// Closes a connection that exceeds the limits of its address; after a delay if the limit is a rate.
 fn turn_away<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Refused) {
     let peer = &*peer.address;
     let pause = match refused {
         Refused::TooMany { max } => {
-            info!(peer, "refused: its address has {max} connections already (max.connections.per.ip)");
+            info!(
+                peer,
+                "connection rejected: its address already has {max} connections (max.connections.per.ip)"
+            );
             return;
         }
         Refused::TooFast { pause } => pause,
     };
-    debug!(peer, "refused: its address makes connections too fast (connection_creation_rate)");
+    debug!(peer, "connection rejected: its address exceeds the connection rate (connection_creation_rate)");
     let Ok(held) = Arc::clone(&shared.held).try_acquire_owned() else { return };
     let (clock, mut stop) = (Arc::clone(&shared.clock.0), shared.stop.subscribe());
     task::spawn(async move {
@@ -382,8 +363,7 @@ fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place:
     });
 }
 
-/// Serves a client once it has agreed on TLS. Until then it has no session, and no more memory than rustls gives a
-/// handshake, 64 KiB.
+/// Serves a client after the TLS handshake. Until then it has no session, and at most rustls' 64 KiB of memory.
 fn greet<S: Service>(
     shared: &Arc<Shared<S>>,
     tls: Arc<TlsServer>,
@@ -420,7 +400,7 @@ fn open<S: Service>(shared: &Shared<S>, socket: Socket, peer: &Peer) -> Connecti
 }
 
 async fn reading_stops(stop: &mut watch::Receiver<Stop>) {
-    // An error means that the gate is gone, which is a stop as well.
+    // An error means that the sender is gone, which is a shutdown as well.
     let _ = stop.wait_for(|stop| *stop >= Stop::Reading).await;
 }
 

@@ -1,5 +1,5 @@
-//! What is on its way out of one connection, in order: bytes are gathered into one write, file ranges are
-//! sent by the kernel where that is cheaper than reading them here. Under TLS they are read, a little at a time.
+//! The send queue of one connection. Bytes are gathered into one write, and file ranges are sent by the kernel if that
+//! is cheaper than reading them. Under TLS they are read in small steps.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -17,7 +17,7 @@ use super::socket::Socket;
 const SLICES_MAX: usize = 32;
 /// A piece takes some hundred bytes of memory, however short it is.
 const PIECES_MAX: usize = 16 << 10;
-/// How much one sendfile call is asked for: before each, klamm looks whether the page cache has its end.
+/// The most that one sendfile call sends. Before each call, klamm checks whether the end of the range is cached.
 const SEND_FILE_BYTES_MAX: usize = 1 << 20;
 
 /// How a range of a file reaches a socket.
@@ -25,7 +25,7 @@ const SEND_FILE_BYTES_MAX: usize = 1 << 20;
 pub enum Transfer {
     /// `pread` into memory, and out with the pieces around it in one write.
     Copy,
-    /// `sendfile`: the pages are handed over where they lie.
+    /// `sendfile`, without a copy.
     SendFile,
 }
 
@@ -38,7 +38,6 @@ pub fn transfer(len: usize) -> Transfer {
     if len < 4 << 10 { Transfer::Copy } else { Transfer::SendFile }
 }
 
-/// Pieces in their order, and how far the first has gone.
 #[derive(Debug, Default)]
 pub struct Outbox {
     pieces: VecDeque<Piece>,
@@ -47,7 +46,6 @@ pub struct Outbox {
 }
 
 impl Outbox {
-    /// Adds the pieces of one answer.
     pub fn push(&mut self, pieces: Vec<Piece>) {
         for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
             if let Piece::Bytes(bytes) = &piece {
@@ -57,13 +55,12 @@ impl Outbox {
         }
     }
 
-    /// Whether everything is out.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
 
-    /// Whether so many pieces wait that no further request should be read.
+    /// Whether so many pieces are queued that no further request should be read.
     #[must_use]
     pub fn is_crowded(&self) -> bool {
         self.pieces.len() > PIECES_MAX
@@ -75,11 +72,8 @@ impl Outbox {
         self.memory_bytes
     }
 
-    /// Writes until everything is out (`Ready`) or the socket is full; `moved` counts the bytes.
-    ///
-    /// # Errors
-    /// The socket's, the file's, or `UnexpectedEof` where a file is shorter than was promised: the answer
-    /// cannot be completed and the connection has to end.
+    /// Writes until the queue is empty (`Ready`) or the socket is full; `moved` counts the bytes. Fails with
+    /// `UnexpectedEof` if a file is shorter than its range, after which the connection must be closed.
     pub fn poll_send(
         &mut self,
         context: &mut Context<'_>,
@@ -108,7 +102,7 @@ impl Outbox {
         socket.poll_flush(context)
     }
 
-    /// Turns the ranges at the front that are cheaper to copy into bytes.
+    /// Reads the ranges at the front that are cheaper to copy.
     fn read_short_ranges(&mut self) -> io::Result<()> {
         for piece in self.pieces.iter_mut().take(SLICES_MAX) {
             if let Piece::File { file, position, len } = piece {

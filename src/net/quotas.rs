@@ -1,8 +1,8 @@
-//! How many connections there may be, and how many may come in a second: in all, at each listener, and from each address.
+//! Connection quotas: limits on the number and the creation rate of connections, per broker, listener and IP address.
 //!
-//! A listener beyond its limits, or those of all listeners, takes no connection for a while: whoever comes next waits in
-//! the kernel's backlog. An address beyond its own is refused, and delays nobody. The listener between brokers keeps to
-//! its own limits alone, where there are others: clients cannot shut brokers out.
+//! A listener that exceeds its own or the broker's limits stops accepting for a while, and new clients wait in the
+//! kernel's backlog. An address that exceeds its limits is rejected and delays no others. If there are several
+//! listeners, the inter-broker listener has only its own limits, so that clients cannot lock brokers out.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use klamm_types::{Clock, Rate, RateWindow, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// What holds for one listener, or for all together.
+/// The limits of one listener or of the whole broker.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConnectionLimit {
     /// `max.connections`
@@ -25,17 +25,15 @@ pub struct ConnectionLimit {
 }
 
 impl ConnectionLimit {
-    /// No limit.
     pub const NONE: Self = Self { max: usize::MAX, rate: None };
 }
 
-/// What a broker's configuration allows.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConnectionLimits {
     pub all: ConnectionLimit,
     /// By the listener's name.
     pub listeners: HashMap<String, ConnectionLimit>,
-    /// The listener between brokers, where `all` does not hold for it.
+    /// The inter-broker listener, if it is exempt from `all`.
     pub protected: Option<String>,
     /// `max.connections.per.ip`
     pub per_ip_max: u32,
@@ -46,7 +44,6 @@ pub struct ConnectionLimits {
 }
 
 impl ConnectionLimits {
-    /// Everybody may come.
     #[must_use]
     pub fn none() -> Self {
         Self {
@@ -68,7 +65,7 @@ impl ConnectionLimits {
     }
 }
 
-/// The limits, and what counts against them. Cheap to clone.
+/// The limits and their current usage. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct ConnectionQuotas {
     shared: Arc<Shared>,
@@ -77,7 +74,7 @@ pub struct ConnectionQuotas {
 struct Shared {
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
-    /// A connection has ended, or the limits are others.
+    /// Notified when a connection ends or the limits change.
     changed: Notify,
 }
 
@@ -93,21 +90,21 @@ struct State {
     address_rates: AddressRates,
     all: Taken,
     listeners: HashMap<Arc<str>, Taken>,
-    /// How many each address has.
+    /// Connections per address.
     addresses: HashMap<IpAddr, u32>,
-    /// How many each address with a limit has made lately.
+    /// The creation rate of each address that has a limit.
     made: HashMap<IpAddr, Rate>,
     swept_ms: i64,
 }
 
-/// What a listener has of its limit, or all together.
+/// The usage of one listener or of the whole broker.
 #[derive(Debug, Default)]
 struct Taken {
     count: usize,
     made: Rate,
 }
 
-/// A place among the connections; free again when dropped.
+/// One counted connection; released on drop.
 #[derive(Debug)]
 pub struct Place {
     listener: Arc<str>,
@@ -121,17 +118,19 @@ struct AddressPlace {
     shared: Arc<Shared>,
 }
 
-/// The address of a connection is beyond its limits.
+/// A connection's address exceeds its limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refused {
-    /// It has as many connections as it may.
-    TooMany { max: u32 },
-    /// It makes them too fast. The connection is to be closed after `pause`, so that whoever connects anew each time waits.
-    TooFast { pause: Duration },
+    TooMany {
+        max: u32,
+    },
+    /// The connection is closed after `pause`, which slows down a client that reconnects.
+    TooFast {
+        pause: Duration,
+    },
 }
 
 impl ConnectionQuotas {
-    /// Quotas by which nobody has come yet.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>, limits: ConnectionLimits, address_rates: AddressRates) -> Self {
         let state = State {
@@ -146,18 +145,17 @@ impl ConnectionQuotas {
         Self { shared: Arc::new(Shared { clock, state: Mutex::new(state), changed: Notify::new() }) }
     }
 
-    /// Other limits from now on. Connections that are there stay.
+    /// Existing connections stay open.
     pub fn set_limits(&self, limits: ConnectionLimits) {
         self.shared.state.lock().limits = limits;
         self.shared.changed.notify_waiters();
     }
 
-    /// Other rates of addresses from now on.
     pub fn set_address_rates(&self, rates: AddressRates) {
         self.shared.state.lock().address_rates = rates;
     }
 
-    /// Counts a connection that came to `listener`, once it may be served.
+    /// Waits until a new connection on `listener` may be served, and counts it.
     pub async fn admit(&self, listener: &Arc<str>, ip: Option<IpAddr>) -> Result<Place, Refused> {
         let address = match ip {
             Some(ip) => Some(self.admit_address(ip)?),
@@ -171,7 +169,7 @@ impl ConnectionQuotas {
             self.shared.clock.wait(pause).await;
         }
         loop {
-            // Made before it is looked: no change is missed.
+            // Created before the check, so that no change is missed.
             let changed = self.shared.changed.notified();
             if self.shared.state.lock().enter(listener) {
                 let (listener, shared) = (Arc::clone(listener), Arc::clone(&self.shared));
@@ -202,7 +200,7 @@ impl ConnectionQuotas {
 }
 
 impl State {
-    /// A connection comes to `listener`: how long it has to wait because of the rate.
+    /// Records a connection on `listener`, and returns its throttle time.
     fn come(&mut self, listener: &Arc<str>, now_ms: i64) -> Duration {
         let window = self.limits.window;
         let own = self.listeners.entry(Arc::clone(listener)).or_default();
@@ -213,7 +211,7 @@ impl State {
         pause.max(self.all.made.make(self.limits.all.rate, window, now_ms))
     }
 
-    /// Takes a place at `listener`, if there is one.
+    /// Counts a connection on `listener`, unless a limit is reached.
     fn enter(&mut self, listener: &Arc<str>) -> bool {
         let is_full = self.all.count >= self.limits.all.max && !self.limits.protects(listener);
         let own = self.listeners.entry(Arc::clone(listener)).or_default();
@@ -225,7 +223,7 @@ impl State {
         true
     }
 
-    /// A connection comes from `ip`: how long it is too early.
+    /// Records a connection from `ip`, and returns its throttle time.
     fn come_from(&mut self, ip: IpAddr, now_ms: i64) -> Duration {
         let Some(limit) = self.address_rates.find(ip) else { return Duration::ZERO };
         let window = self.limits.window;
@@ -237,16 +235,15 @@ impl State {
         let made = self.made.entry(ip).or_default();
         let pause = made.make(Some(limit), window, now_ms);
         if !pause.is_zero() {
-            // One that is refused does not count.
+            // A rejected connection does not count.
             made.record(window, now_ms, -1.0);
         }
         pause
     }
 }
 
-/// Connections that are made at some rate.
 trait Make {
-    /// One more is made now: how long it is too early, at most one sample, as in Kafka.
+    /// Records a connection, and returns its throttle time: at most one sample, as in Kafka.
     fn make(&mut self, limit: Option<f64>, window: RateWindow, now_ms: i64) -> Duration;
 }
 

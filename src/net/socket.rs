@@ -17,14 +17,10 @@ use tokio::net::{TcpStream, UnixStream};
 
 use super::tls::TlsStream;
 
-/// A connected stream.
 #[derive(Debug)]
 pub enum Socket {
-    /// TCP over IPv4 or IPv6.
     Tcp(TcpStream),
-    /// A Unix stream socket.
     Unix(UnixStream),
-    /// TCP under TLS.
     Tls(Box<TlsStream>),
 }
 
@@ -43,7 +39,7 @@ impl Socket {
         }
     }
 
-    /// Writes the first of `slices`, as many as the socket takes.
+    /// Writes as much of `slices` as the socket takes.
     pub fn poll_write(
         &mut self,
         context: &mut Context<'_>,
@@ -68,12 +64,12 @@ impl Socket {
             Self::Unix(stream) => poll_writable(context, stream, |socket| {
                 SockRef::from(socket).send_with_flags(bytes, MORE_FOLLOWS)
             }),
-            // It leaves with what follows.
+            // It is sent together with what follows.
             Self::Tls(stream) => stream.poll_write(context, &[IoSlice::new(bytes)]),
         }
     }
 
-    /// Sends what a write has left in memory: nothing where nothing is encrypted.
+    /// Sends what TLS has buffered.
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self {
             Self::Tcp(_) | Self::Unix(_) => Poll::Ready(Ok(())),
@@ -81,9 +77,8 @@ impl Socket {
         }
     }
 
-    /// Sends up to `len` bytes of `file` from `position`, without copying them through this process where nothing is
-    /// encrypted.
-    /// `Ok(0)`: the file ends there.
+    /// Sends up to `len` bytes of `file` from `position`, without a copy unless TLS is used. `Ok(0)` is the end of the
+    /// file.
     pub fn poll_send_file(
         &mut self,
         context: &mut Context<'_>,
@@ -103,7 +98,7 @@ impl Socket {
     }
 }
 
-/// A socket whose system calls are made here.
+/// An unencrypted socket.
 trait Plain: AsFd {
     fn poll_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
     fn try_act(&self, act: impl FnOnce() -> io::Result<usize>) -> io::Result<usize>;

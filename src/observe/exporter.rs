@@ -1,12 +1,11 @@
-//! The metrics of kafka_exporter, by the names and labels that its dashboards ask for.
+//! The metrics of kafka_exporter, with the names and labels that its dashboards expect.
 //!
-//! A running broker serves them for what it leads and coordinates, so that sums over all brokers count nothing twice.
+//! A broker reports them only for the partitions that it leads and the groups that it coordinates, so sums over all
+//! brokers count nothing twice.
 
 use super::exposition::{Kind, Metric};
 
-/// Brokers that are registered and serve.
 pub const BROKERS: Metric = gauge("kafka_brokers", &[], "Brokers in the cluster.");
-/// 1 for each broker.
 pub const BROKER_INFO: Metric = gauge(
     "kafka_broker_info",
     &["id", "address"],
@@ -14,25 +13,22 @@ pub const BROKER_INFO: Metric = gauge(
 );
 
 pub const TOPIC_PARTITIONS: Metric = gauge("kafka_topic_partitions", &["topic"], "Partitions of the topic.");
-/// The high watermark, as ListOffsets tells clients.
-pub const CURRENT_OFFSET: Metric = of_partition(
-    "kafka_topic_partition_current_offset",
-    "Offset that the next record will get, as far as records are committed.",
-);
+pub const CURRENT_OFFSET: Metric =
+    of_partition("kafka_topic_partition_current_offset", "High watermark of the partition.");
 pub const OLDEST_OFFSET: Metric =
     of_partition("kafka_topic_partition_oldest_offset", "Offset of the oldest record that can be read.");
 pub const IN_SYNC_REPLICAS: Metric =
     of_partition("kafka_topic_partition_in_sync_replica", "Replicas that are in sync.");
-pub const LEADER: Metric = of_partition("kafka_topic_partition_leader", "Id of the leading broker.");
+pub const LEADER: Metric = of_partition("kafka_topic_partition_leader", "Broker id of the partition leader.");
 pub const LEADER_IS_PREFERRED: Metric = of_partition(
     "kafka_topic_partition_leader_is_preferred",
-    "1 where the first one of the replicas leads, else 0.",
+    "1 if the preferred replica is the leader, else 0.",
 );
 pub const REPLICAS: Metric =
     of_partition("kafka_topic_partition_replicas", "Replicas that the partition should have.");
 pub const UNDER_REPLICATED: Metric = of_partition(
     "kafka_topic_partition_under_replicated_partition",
-    "1 where not all replicas are in sync, else 0.",
+    "1 if not all replicas are in sync, else 0.",
 );
 
 pub const GROUP_CURRENT_OFFSET: Metric =
@@ -52,14 +48,14 @@ pub const GROUP_LAG_SUM: Metric =
 pub const GROUP_MEMBERS: Metric =
     of_group("kafka_consumergroup_members", &["consumergroup"], "Members of the group.");
 
-/// What the exporter does not have.
+/// Not a metric of kafka_exporter.
 pub const GROUP_LAG_SECONDS: Metric = of_group(
     "klamm_consumergroup_lag_seconds",
     GROUP_PARTITION,
     "How long the oldest record that the group has not read yet has been waiting.",
 );
 
-/// All of the exporter's, in the order of a page.
+/// kafka_exporter's metrics, in page order.
 pub const ALL: [Metric; 15] = [
     BROKERS,
     BROKER_INFO,

@@ -2,19 +2,17 @@
 
 use std::fmt::{Display, Write as _};
 
-/// What an answer with metrics says of its content.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-/// How a metric may change, which decides what Prometheus' functions make of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Only grows, or begins at 0 again after a start.
+    /// Only grows, except that a restart resets it.
     Counter,
     Gauge,
     Histogram,
 }
 
-/// What a metric is, as a table of metrics has it.
+/// The definition of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Metric {
     pub name: &'static str,
@@ -64,7 +62,7 @@ impl Exposition {
         Samples { family: self.family(metric.name, metric.kind, metric.help), labels: metric.labels }
     }
 
-    /// Begins a metric. Prometheus wants all samples of a name together, so each name is begun once.
+    /// Begins a metric. Prometheus requires all samples of a name to be adjacent, so each name is begun once.
     pub fn family<'p>(&'p mut self, name: &'p str, kind: Kind, help: &str) -> Family<'p> {
         let kind = match kind {
             Kind::Counter => "counter",
@@ -77,7 +75,6 @@ impl Exposition {
         Family { text: &mut self.text, name }
     }
 
-    /// The whole page.
     #[must_use]
     pub fn into_text(self) -> String {
         self.text
@@ -108,7 +105,7 @@ impl Family<'_> {
     }
 }
 
-/// Adds text as the format takes it: names that clients chose cannot end a line or a label.
+/// Escapes `text`, so that names chosen by clients cannot end a line or a label.
 fn push_escaped(page: &mut String, text: &str, in_quotes: bool) {
     let is_special = |at: char| at == '\\' || at == '\n' || at == '"' && in_quotes;
     let mut rest = text;

@@ -1,10 +1,9 @@
-//! What a running klamm tells: log lines on stderr, metrics ([`exposition`]), and pages for
-//! whoever watches it ([`pages`]). Stdout is never touched.
+//! Logging to stderr, and metrics in Prometheus' text format ([`exposition`]). Nothing here writes to stdout.
 //!
-//! Names, ids and messages are chosen by clients and peers. They reach a terminal or a log as [`printable`] text only,
-//! so that none of them can draw on the screen, break a line or turn its reading direction.
+//! Clients and peers choose names, ids and messages. These reach a terminal or a log only as [`printable`] text, so
+//! they cannot control the screen, break a line or change the text direction.
 //!
-//! Lines that repeat are rate-limited here, by call site (`rate_limit`); no other module has to.
+//! Repeated log lines are rate-limited here, per call site; no other module needs to.
 
 pub mod exporter;
 pub mod exposition;
@@ -29,15 +28,13 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use self::rate_limit::{Limited, Limiter};
 
-/// Limits the lines of this process.
 static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new(SystemClock::new())));
 
 /// Which messages are logged: `KLAMM_LOG`, in the syntax of tracing's filters, e.g. `debug` or
 /// `klamm_storage=trace`.
 pub const LOG_VARIABLE: &str = "KLAMM_LOG";
 
-/// Sends log lines to stderr, from `default_level` on where `KLAMM_LOG` does not say otherwise. A second call
-/// changes nothing.
+/// Logs to stderr at `default_level`, unless `KLAMM_LOG` is set. A second call has no effect.
 pub fn log_to_stderr(default_level: &str) {
     let chosen = std::env::var(LOG_VARIABLE).ok().and_then(|text| text.parse().ok());
     let filter = chosen.or_else(|| default_level.parse().ok()).unwrap_or_default();
@@ -46,19 +43,17 @@ pub fn log_to_stderr(default_level: &str) {
     let _ = lines(std::io::stderr, has_colours, filter, Arc::clone(&LIMITER)).try_init();
 }
 
-/// Runs a step that reports on a bounded number of things, as a start does on its partitions. Meanwhile only lines
-/// that repeat word for word are suppressed.
+/// Runs a step that logs about a bounded number of things, such as the partitions at startup. Meanwhile only exact
+/// repeats are suppressed.
 pub fn with_all_distinct_lines<T>(step: impl FnOnce() -> T) -> T {
     LIMITER.with_all_distinct_lines(step)
 }
 
 /// Logs the counts of suppressed lines that have not been logged yet. For the end of the process.
 pub fn report_suppressed_lines() {
-    // Without stderr there is nobody to tell.
     let _ = std::io::stderr().write_all(LIMITER.take_reports().as_bytes());
 }
 
-/// What writes log lines.
 fn lines<W>(
     writer: W,
     has_colours: bool,
@@ -73,7 +68,7 @@ where
         .with_writer(writer)
         .with_ansi(has_colours)
         .fmt_fields(debug_fn(write_field).delimited(" "))
-        // Of a terminal that is gone nothing can be said anywhere.
+        // A failure to write to stderr cannot be reported anywhere.
         .log_internal_errors(false)
         .event_format(Limited { format: format().with_target(false), limiter })
         .finish()
@@ -91,8 +86,7 @@ fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -
     writer.write_str(&printable(&value))
 }
 
-/// `text` with everything escaped that acts on a terminal instead of standing there: control characters (C0, DEL, C1),
-/// line and paragraph separators, and what turns the reading direction.
+/// Escapes control characters (C0, DEL, C1), line and paragraph separators, and bidirectional controls.
 #[must_use]
 pub fn printable(text: &str) -> Cow<'_, str> {
     let Some(first) = text.find(acts) else { return Cow::Borrowed(text) };
@@ -108,7 +102,7 @@ pub fn printable(text: &str) -> Cow<'_, str> {
     Cow::Owned(escaped)
 }
 
-/// Whether a character does something where it is printed.
+/// Whether [`printable`] escapes the character.
 #[must_use]
 pub fn acts(character: char) -> bool {
     character.is_control()

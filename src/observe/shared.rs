@@ -1,4 +1,4 @@
-//! One answer for all who ask at the same time.
+//! Shares one expensive computation among concurrent callers.
 
 use std::future::Future;
 use std::sync::{Arc, Weak};
@@ -6,10 +6,10 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
-/// An answer that costs work. Whoever asks while it is being made gets it, too; whoever comes later has it made anew.
+/// Callers that arrive while the value is being computed get the same value; later callers compute a new one.
 #[derive(Debug)]
 pub struct Shared<T> {
-    /// The last one; gone when nobody waits for it any more.
+    /// The latest computation; dropped when no caller waits for it.
     last: Mutex<Weak<OnceCell<T>>>,
 }
 
@@ -20,8 +20,8 @@ impl<T> Default for Shared<T> {
 }
 
 impl<T: Clone> Shared<T> {
-    /// The answer that is on its way, else what `make` comes to. Where whoever has it made goes away, the next in line begins
-    /// again.
+    /// Joins the computation in progress, or runs `make`. If the computing caller is cancelled, the next one starts
+    /// over.
     pub async fn get(&self, make: impl Future<Output = T>) -> T {
         let answer = {
             let mut last = self.last.lock();

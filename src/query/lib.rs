@@ -20,7 +20,7 @@ const SHORT_QUERY_BYTES: usize = 128;
 /// `fromjson` parses text from within a record, so it has the limits of a record.
 const CHECKED_FROMJSON: &str = "def fromjson: _check_depth | _fromjson;";
 
-/// What a query may say of the record beside its value.
+/// The variables that give a query the rest of the record.
 const VARIABLES: [&str; 5] = ["$topic", "$key", "$offset", "$timestamp", "$headers"];
 
 /// Why a query has no result for a record.
@@ -36,7 +36,7 @@ pub enum QueryError {
 }
 
 impl QueryError {
-    /// Whether the fault is this record's alone, so that other records can still be read.
+    /// Whether the error concerns only this record, so that others can still be read.
     #[must_use]
     pub fn is_of_record(self) -> bool {
         matches!(self, Self::NotJson | Self::TooDeep)
@@ -49,7 +49,7 @@ impl fmt::Display for QueryError {
             Self::NotJson => f.write_str("it is not JSON"),
             Self::TooDeep => write!(f, "its JSON is nested more than {DEPTH_MAX} levels deep"),
             Self::Endless => f.write_str("the query recurses too deeply or does not end; simplify it"),
-            Self::NoStack => f.write_str("there is not enough memory for the stack of the query"),
+            Self::NoStack => f.write_str("not enough memory for the query's stack"),
         }
     }
 }
@@ -71,7 +71,7 @@ struct Evaluation<'a> {
 }
 
 impl<'a> HasLut<'a, Limited> for Evaluation<'a> {
-    /// jaq asks for this once for every term that it evaluates.
+    /// jaq calls this once for every term that it evaluates.
     fn lut(&self) -> &'a Lut<Limited> {
         self.budget.step();
         self.lut
@@ -129,7 +129,6 @@ fn variables(topic: &str, record: &RecordRef<'_>) -> [Val; 5] {
 }
 
 impl Query {
-    /// Compiles a query.
     pub fn compile(text: &str) -> Result<Self, String> {
         if text.len() <= SHORT_QUERY_BYTES {
             return Self::compile_here(text);
@@ -157,7 +156,7 @@ impl Query {
                     .map(|(expected, rest)| format!("{} expected at {}", expected.as_str(), at(rest))),
                 _ => None,
             }
-            .unwrap_or_else(|| "this is no query of jq's language".to_owned())
+            .unwrap_or_else(|| "invalid jq query".to_owned())
         })?;
         let compiler = Compiler::default().with_funs(functions()).with_global_vars(VARIABLES);
         let filter = compiler.compile(modules).map_err(|errors| {
@@ -169,7 +168,7 @@ impl Query {
         Ok(Self { text: text.to_owned(), filter: Arc::new(filter) })
     }
 
-    /// What `finish` makes of the first result for `value`; `None` where there is no such thing in it.
+    /// Applies `finish` to the first result for `value`; `None` if there is no result.
     fn first<T: Send>(
         &self,
         value: Option<&[u8]>,
@@ -177,7 +176,7 @@ impl Query {
         finish: fn(Val) -> Option<T>,
     ) -> Result<Option<T>, QueryError> {
         let Some(json) = value else { return Ok(None) };
-        // Brackets in plain text are no nesting.
+        // Brackets in plain text are not nesting.
         let may_nest = matches!(json.trim_ascii_start().first(), Some(b'[' | b'{' | b'#'));
         within_budget(json.len(), |budget| {
             if may_nest && !budget.admits(json) {
@@ -191,16 +190,14 @@ impl Query {
         })
     }
 
-    /// Whether it holds for a record: what it says first is neither false nor null. It does not for a null value.
-    ///
-    /// # Errors
-    /// Where the value is no JSON, or a limit is exceeded.
+    /// Whether the first result is neither false nor null. A null value never matches. Fails if the value is not JSON
+    /// or a limit is exceeded.
     pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
         let is_true = |first| (!matches!(first, Val::Null | Val::Bool(false))).then_some(());
         Ok(self.first(record.value, || variables(topic, record), is_true)?.is_some())
     }
 
-    /// What it finds in `value`: text as it is, anything else as JSON; `None` where it finds nothing, or `value` is no JSON.
+    /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
     pub fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, QueryError> {
         let print = |first| match first {
             Val::Null => None,

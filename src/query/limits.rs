@@ -1,4 +1,4 @@
-//! What keeps a record or a query from overflowing the stack, or from running without end.
+//! Keeps records and queries from overflowing the stack or running forever.
 //!
 //! jaq parses, evaluates, prints and drops values by recursion, and has no limits. So a query runs within a [`Budget`]:
 //! first a small one on the caller's stack, which is enough for almost every record, then a large one on a stack of its own.
@@ -54,12 +54,12 @@ impl Budget {
     }
 }
 
-/// Ends the evaluation that is under way. jaq's own errors can be caught by the query, so this unwinds the stack.
+/// Aborts the current evaluation. A query could catch jaq's own errors, so this unwinds the stack.
 pub(crate) fn abandon(error: QueryError) -> ! {
     resume_unwind(Box::new(error))
 }
 
-/// Runs `work` on a value of `value_bytes`; a second time where the small budget is not enough.
+/// Runs `work` with the small budget, and again with the large one if that is not enough.
 pub(crate) fn within_budget<T: Send>(
     value_bytes: usize,
     work: impl Fn(&Budget) -> Result<T, QueryError> + Sync,

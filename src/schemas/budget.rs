@@ -1,7 +1,6 @@
-//! Bounds on work whose amount the size of the input does not bound: types mention each other, so that a few bytes can stand for
-//! very much.
+//! Bounds on work that the input size does not bound: types refer to each other, so a few bytes can expand enormously.
 
-/// What may still be spent, in any unit.
+/// A limit and its usage, in any unit.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Budget {
     limit: usize,
@@ -10,7 +9,7 @@ pub(crate) struct Budget {
 
 /// What one value of a decoded record takes in memory, without its name.
 pub(crate) const VALUE_BYTES: usize = 64;
-/// Any record may decode to so much, and each of its bytes to so much more.
+/// The memory that any record may decode to, and the addition per input byte.
 const DECODED_BYTES_MIN: usize = 64 << 20;
 const DECODED_BYTES_PER_BYTE: usize = 512;
 
@@ -24,7 +23,7 @@ impl Budget {
         Self::new(length.saturating_mul(DECODED_BYTES_PER_BYTE).saturating_add(DECODED_BYTES_MIN))
     }
 
-    /// What is said of a record that has used up [`Self::of_record`].
+    /// The message for a record that exceeds [`Self::of_record`].
     pub(crate) fn record_refusal() -> String {
         format!(
             "the record decodes to more than the limit of {} MiB and {DECODED_BYTES_PER_BYTE} times its size",
@@ -32,7 +31,7 @@ impl Budget {
         )
     }
 
-    /// False from the moment that the limit is passed.
+    /// Returns `false` once the limit is exceeded.
     pub(crate) fn spend(&mut self, amount: usize) -> bool {
         self.spent = self.spent.saturating_add(amount);
         !self.is_exceeded()

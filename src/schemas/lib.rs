@@ -1,8 +1,8 @@
-//! Schemas of records, in Avro, JSON Schema and Protobuf: what they say, which changes are compatible, and how records are read
-//! and written by them; and the registry that keeps them ([`registry`]). All of it decides and touches nothing.
+//! Record schemas in Avro, JSON Schema and Protobuf: parsing, compatibility, encoding and decoding of records, and the
+//! logic of the schema registry ([`registry`]). The crate does no I/O.
 //!
-//! No schema and no record may overflow a stack, or cost time or memory out of proportion to its size. Each walk has a limit on its
-//! depth, and one that types can lead to the same place many times has a budget. Reading and comparing schemas needs
+//! No schema or record may overflow a stack, or cost time or memory out of proportion to its size. Every traversal has
+//! a depth limit, and one that can visit a type many times has a budget. Parsing and comparing schemas needs
 //! [`STACK_BYTES`].
 
 pub mod avro;
@@ -21,9 +21,9 @@ pub use parsed::{Parsed, Referenced};
 use serde_json::{Map, Value};
 use thiserror::Error;
 
-/// The stack that the deepest schemas within the limits need, in a build without optimisation too.
+/// The stack that the deepest schemas within the limits need, even in an unoptimized build.
 pub const STACK_BYTES: usize = 128 << 20;
-/// A schema may need so many others.
+/// The maximum number of references of a schema, including transitive ones.
 pub const REFERENCES_MAX: usize = 1_000;
 
 /// The language of a schema.
@@ -38,7 +38,7 @@ impl Kind {
     /// All of them, in the order in which registries list them.
     pub const ALL: [Self; 3] = [Self::Json, Self::Protobuf, Self::Avro];
 
-    /// The word of the registry's API.
+    /// The `schemaType` of the registry's API.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -48,7 +48,7 @@ impl Kind {
         }
     }
 
-    /// The kind that a word of the API means, in any case.
+    /// Case-insensitive.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(name))
@@ -58,11 +58,11 @@ impl Kind {
 /// Messages quote the input, which may be megabytes.
 const MESSAGE_CHARACTERS_MAX: usize = 2_000;
 
-/// A text that is no schema.
+/// An invalid schema.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{what}{}", if .path.is_empty() { String::new() } else { format!(" (at {})", .path) })]
 pub struct Invalid {
-    /// The place in the text, as a path of JSON; empty for the whole.
+    /// A JSON pointer into the text; empty for the whole.
     pub path: String,
     pub what: String,
 }
@@ -76,16 +76,16 @@ impl Invalid {
     }
 }
 
-/// Bytes that are no record of a schema.
+/// Bytes that cannot be decoded with a schema.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
 pub struct Unreadable(pub String);
 
-/// A value that does not fit a schema.
+/// A value that does not match a schema.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{}{why}", if .place.is_empty() { String::new() } else { format!("{}: ", .place) })]
 pub struct Unwritable {
-    /// The field, as jq names it; empty for the whole.
+    /// The field in jq syntax; empty for the whole value.
     pub place: String,
     pub why: String,
 }
@@ -96,7 +96,7 @@ impl Unwritable {
     }
 }
 
-/// Reads JSON; a byte-order mark before it does no harm.
+/// Ignores a byte order mark.
 pub(crate) fn parse_json(text: &str) -> Result<Value, Invalid> {
     serde_json::from_str(text.trim_start_matches('\u{feff}'))
         .map_err(|error| Invalid::new("", format!("the schema is no JSON: {error}")))
@@ -125,7 +125,8 @@ pub(crate) fn size(value: &Value) -> usize {
     }
 }
 
-/// The value as a message shows it. Only its beginning is printed, since a failed branch of a union may be tried often.
+/// The beginning of a value, for a message. Only that much is serialized, because a failing union branch may be tried
+/// often.
 pub(crate) fn shortened(value: &Value) -> String {
     const SHOWN: usize = 60;
     let mut buffer = [0; (SHOWN + 2) * size_of::<char>()];
@@ -135,7 +136,7 @@ pub(crate) fn shortened(value: &Value) -> String {
     beginning(&String::from_utf8_lossy(&buffer[..buffer.len() - left]), SHOWN)
 }
 
-/// At most so many characters of `text`.
+/// Truncates `text`, with an ellipsis.
 pub(crate) fn beginning(text: &str, characters_max: usize) -> String {
     match text.char_indices().nth(characters_max) {
         Some((end, _)) => format!("{}…", &text[..end]),

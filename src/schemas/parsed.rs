@@ -1,9 +1,8 @@
-//! A schema of any kind, read.
+//! A parsed schema of any type.
 
 use crate::difference::{Difference, Sides};
 use crate::{Invalid, Kind, avro, json, protobuf};
 
-/// A schema that has been read.
 #[derive(Debug, Clone)]
 pub enum Parsed {
     Avro(avro::Document),
@@ -11,7 +10,7 @@ pub enum Parsed {
     Protobuf(Box<protobuf::Document>),
 }
 
-/// A schema that another one mentions, with the name under which it does.
+/// A referenced schema, with the name under which it is referenced.
 #[derive(Debug, Clone, Copy)]
 pub struct Referenced<'a> {
     pub name: &'a str,
@@ -19,8 +18,8 @@ pub struct Referenced<'a> {
 }
 
 impl Parsed {
-    /// Reads `text`; `references` are all that it needs, each after those that it needs itself. What `is_new` is held to
-    /// more than what has been there.
+    /// `references` are all schemas that `text` needs, in dependency order. A new schema is validated more strictly
+    /// than a stored one.
     pub fn read(
         kind: Kind,
         text: &str,
@@ -38,7 +37,7 @@ impl Parsed {
         })
     }
 
-    /// The one text that the schema has, whatever its white space was.
+    /// The text that is stored, independent of white space.
     #[must_use]
     pub fn canonical(&self) -> String {
         match self {
@@ -48,7 +47,7 @@ impl Parsed {
         }
     }
 
-    /// The text in which nothing has an order that means nothing.
+    /// The canonical text, with everything sorted whose order has no meaning.
     #[must_use]
     pub fn normalized(&self) -> String {
         match self {
@@ -58,7 +57,7 @@ impl Parsed {
         }
     }
 
-    /// The text in a format that the API names; `None` where the schema's kind has no such format.
+    /// The text in one of the API's formats; `None` if the schema type does not have it.
     pub fn formatted(&self, format: &str) -> Result<Option<String>, Invalid> {
         Ok(match self {
             Self::Avro(document) if format == "resolved" => Some(document.resolved()?),
@@ -67,7 +66,7 @@ impl Parsed {
         })
     }
 
-    /// What keeps this schema from reading what `writer` wrote.
+    /// Why this schema cannot read data written with `writer`.
     #[must_use]
     pub fn differences(&self, writer: &Self, sides: Sides) -> Vec<Difference> {
         match (self, writer) {
@@ -105,10 +104,7 @@ impl Parsed {
         }
     }
 
-    /// What checks records of a JSON Schema.
-    ///
-    /// # Errors
-    /// Where the schema mentions one that is not there, or is beyond a limit.
+    /// The validator of a JSON Schema; `None` for other types.
     pub fn validator(&self) -> Result<Option<json::Validator>, Invalid> {
         match self {
             Self::Json(document) => json::Validator::of(document).map(Some),

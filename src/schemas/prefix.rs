@@ -1,4 +1,4 @@
-//! How a record says which schema it has: a prefix of its bytes, or a header.
+//! How a record names its schema: by a prefix of its bytes, or by a header.
 //!
 //! ```text
 //! prefix, by id      00 | id int32                      | [indexes] | data
@@ -16,7 +16,7 @@ pub const VALUE_HEADER: &str = "__value_schema_id";
 
 const BY_ID: u8 = 0;
 const BY_GUID: u8 = 1;
-/// So deep messages may stand in each other.
+/// The maximum nesting of Protobuf messages.
 const INDEXES_MAX: i64 = 64;
 
 /// The schema that a record names.
@@ -48,7 +48,7 @@ pub(crate) fn guid_of_text(text: &str) -> Option<Uuid> {
     Some(Uuid(u128::from_str_radix(&hex, 16).ok()?.to_be_bytes()))
 }
 
-/// The schema that `bytes` begin with, and what follows it; `None` where they begin otherwise.
+/// The schema id at the start of `bytes`, and the rest.
 #[must_use]
 pub fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
     match bytes.split_first()? {
@@ -65,13 +65,13 @@ pub fn split(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
     }
 }
 
-/// What stands before the data of a record by schema `id`.
+/// The prefix for schema `id`.
 #[must_use]
 pub fn of_id(id: i32) -> Vec<u8> {
     [&[BY_ID][..], &id.to_be_bytes()].concat()
 }
 
-/// Which message of a Protobuf file the data is of, and what follows.
+/// The message indexes of a Protobuf record, and the rest.
 #[must_use]
 pub fn split_indexes(bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
     let mut rest = bytes;

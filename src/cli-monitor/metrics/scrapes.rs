@@ -1,4 +1,4 @@
-//! The page over HTTP. Each scrape asks the cluster anew, and those that come while one is asking get its answer.
+//! Serves the metrics over HTTP. Each scrape queries the cluster; concurrent scrapes share one result.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,18 +17,16 @@ use tokio::sync::OnceCell;
 use super::survey::Survey;
 use super::{Chosen, page};
 
-/// Where the metrics are.
 const METRICS: &str = "/metrics";
 
-/// What is served.
 pub(super) struct Scrapes {
     bootstrap: Bootstrap,
     options: ClientOptions,
     chosen: Chosen,
-    /// There once a broker has answered.
+    /// Set once a broker has responded.
     cluster: OnceCell<Cluster>,
     page: Shared<Page>,
-    /// What failed in the last round: it is logged once.
+    /// The errors of the last scrape, so that each is logged once.
     troubles: Mutex<BTreeSet<String>>,
 }
 
@@ -66,7 +64,7 @@ impl Scrapes {
         let mut last = self.troubles.lock();
         troubles.difference(&last).for_each(|trouble| tracing::warn!("{trouble}"));
         if troubles.is_empty() && !last.is_empty() {
-            tracing::info!("all brokers answer again");
+            tracing::info!("all brokers respond again");
         }
         last.clone_from(troubles);
     }
@@ -76,7 +74,7 @@ impl Pages for Scrapes {
     async fn page(&self, path: &str) -> Option<Page> {
         match path {
             METRICS => Some(self.page.get(self.ask()).await),
-            // The second is what kafka_exporter calls it.
+            // kafka_exporter uses the second path.
             "/health" | "/healthz" => Some(Page::line(200, "healthy")),
             "/" => Some(Page::line(200, format_args!("the metrics are at {METRICS}"))),
             _ => None,
@@ -84,7 +82,6 @@ impl Pages for Scrapes {
     }
 }
 
-/// Serves until a signal comes.
 pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> anyhow::Result<Exit> {
     klamm_observe::log_to_stderr("info");
     block_on(0, async {

@@ -1,8 +1,9 @@
-//! `--environment`: settings from variables, as Kafka's container images take them, so that klamm takes their place.
+//! `--environment`: reads settings from environment variables like Kafka's container images, so that klamm can replace
+//! them.
 //!
-//! The rule for names is that of `apache/kafka` and `confluentinc/cp-kafka`: `KAFKA_` and the key in capitals, `_` for a dot,
-//! `__` for an underscore, `___` for a dash. What those images do besides is done here, too: where nothing is said, clients
-//! on the same machine reach the broker at port 9092, and the data is in the images' volume.
+//! Names follow `apache/kafka` and `confluentinc/cp-kafka`: `KAFKA_` and the key in upper case, with `_` for a dot,
+//! `__` for an underscore and `___` for a dash. The defaults are those of the images too: port 9092, and the data in
+//! the images' volume.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,14 +17,13 @@ use klamm_config::{Layers, ListenAddress, properties};
 
 use super::{AskedTopic, Ready, topics};
 
-/// Where the images keep their data.
 const DATA: &str = "/var/lib/kafka/data";
-/// Where they look for files that a variable names without a folder.
+/// The directory of files that a variable names without one.
 const SECRETS: &str = "/etc/kafka/secrets";
-/// `KAFKA_CFG_…` is how Bitnami's images wrote the same.
+/// Bitnami's images use `KAFKA_CFG_`.
 const PREFIXES: [&str; 2] = ["KAFKA_CFG_", "KAFKA_"];
-/// Variables of the images that are no settings of a broker: options of the Java virtual machine, logging, topics; and what
-/// Kubernetes sets for a service named kafka. An ending `*` stands for any rest.
+/// Variables that are not broker settings: JVM options, logging, topics, and what Kubernetes sets for a service named
+/// kafka. `*` is a wildcard.
 const NO_SETTINGS: [&str; 12] = [
     "*_OPTS",
     "OPTS",
@@ -47,39 +47,36 @@ const SECRET_FILES: [(&str, &str, Holds); 5] = [
     ("ssl.truststore.credentials", "ssl.truststore.password", Holds::Password),
 ];
 
-/// What is meant by a file of [`SECRETS`].
 #[derive(Clone, Copy)]
 enum Holds {
-    /// The file itself.
+    /// The path is the value.
     File,
-    /// The first line of it.
+    /// The first line is the value.
     Password,
 }
 
-/// Whether variables are read.
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct EnvironmentArgs {
-    /// Take settings from variables, as Kafka's container images do: KAFKA_NUM_PARTITIONS=3 is num.partitions=3
+    /// Read settings from environment variables like Kafka's container images: KAFKA_NUM_PARTITIONS=3 is
+    /// num.partitions=3
     ///
-    /// '_' stands for a dot, '__' for an underscore, '___' for a dash. They win over --config, and --set wins over them.
-    /// CLUSTER_ID is the id of a new cluster. KAFKA_CREATE_TOPICS has topics to create, as
-    /// NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY],… A policy may be compact,delete: a topic with such a name needs its
-    /// partitions behind a comma, delete:1. Where nothing else is said, the broker listens on port 9092 of all addresses and
-    /// keeps its data in /var/lib/kafka/data. When it is ready, it also says so in Kafka's words.
+    /// '_' stands for a dot, '__' for an underscore, '___' for a dash. They override --config, and --set overrides
+    /// them. CLUSTER_ID is the id of a new cluster. KAFKA_CREATE_TOPICS lists topics to create, as
+    /// NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY],… The policy may be compact,delete, so a topic named like a policy
+    /// needs its partition count after a comma: delete:1. By default the broker listens on port 9092 of all addresses
+    /// and stores its data in /var/lib/kafka/data. When it is ready, it also prints Kafka's startup lines.
     #[arg(long)]
     pub environment: bool,
 }
 
-/// What the variables say.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Environment {
-    /// On top of those of the file.
+    /// They override the properties file.
     pub settings: properties::Pairs,
     pub topics: Vec<AskedTopic>,
     pub cluster_id: Option<String>,
 }
 
-/// Adds what the variables say to what the start says.
 pub(super) fn add_to(layers: &mut Layers, topics: &mut Vec<AskedTopic>) -> anyhow::Result<()> {
     let environment = read(std::env::vars_os(), &layers.file)?;
     layers.file.extend(environment.settings);
@@ -90,7 +87,7 @@ pub(super) fn add_to(layers: &mut Layers, topics: &mut Vec<AskedTopic>) -> anyho
     Ok(())
 }
 
-/// Whether the id counts: a directory that has one keeps it, as in Kafka's images.
+/// Whether CLUSTER_ID applies. A formatted directory keeps its id, as in Kafka's images.
 fn is_for(layers: &Layers, id: &str) -> bool {
     let named = layers.file.iter().rev().find(|(name, _)| name == "log.dirs" || name == "log.dir");
     let named = named.and_then(|(_, dirs)| dirs.split(',').next()).map(|dir| PathBuf::from(dir.trim()));
@@ -100,7 +97,7 @@ fn is_for(layers: &Layers, id: &str) -> bool {
     match known.iter().find(|(name, _)| name == "cluster.id") {
         Some((_, known)) if known != id => {
             tracing::warn!(
-                "{} belongs to cluster {known} and stays there: CLUSTER_ID={id} is for a new one",
+                "{} belongs to cluster {known} and keeps that id: CLUSTER_ID={id} applies only to a new directory",
                 dir.display()
             );
             false
@@ -109,7 +106,7 @@ fn is_for(layers: &Layers, id: &str) -> bool {
     }
 }
 
-/// Reads the variables; `file` has the settings below them.
+/// `file` has the settings that the variables override.
 pub(super) fn read(
     variables: impl Iterator<Item = (OsString, OsString)>,
     file: &[(String, String)],
@@ -151,7 +148,6 @@ fn is_no_setting(rest: &str) -> bool {
     })
 }
 
-/// The key that a variable's name stands for.
 fn key(name: &str) -> String {
     name.to_lowercase().replace("___", "-").replace("__", "\0").replace('_', ".").replace('\0', "_")
 }
@@ -173,21 +169,20 @@ fn find_secrets(settings: &mut BTreeMap<String, String>, folder: &Path) -> anyho
     Ok(())
 }
 
-/// Older images needed a ZooKeeper, and their compose files name it.
+/// Compose files written for older images still name a ZooKeeper.
 fn forget_zookeeper(settings: &mut BTreeMap<String, String>) {
     let before = settings.len();
     settings.retain(|name, _| !name.starts_with("zookeeper."));
     if settings.len() < before && !settings.contains_key("controller.quorum.voters") {
         tracing::warn!(
-            "klamm needs no ZooKeeper and uses none: without KAFKA_CONTROLLER_QUORUM_VOTERS this broker is a cluster of \
-            its own"
+            "klamm ignores the ZooKeeper settings: without KAFKA_CONTROLLER_QUORUM_VOTERS this broker is a standalone node"
         );
     }
 }
 
-/// Where the broker listens and keeps its data, as far as nobody says it.
+/// Adds the default listeners and log directory.
 fn add_places(settings: &mut BTreeMap<String, String>, file: &[(String, String)]) {
-    // Images set them to nothing.
+    // Images set these to the empty string.
     for name in ["listeners", "advertised.listeners"] {
         if settings.get(name).is_some_and(|value| value.trim().is_empty()) {
             settings.remove(name);
@@ -212,20 +207,20 @@ fn add_places(settings: &mut BTreeMap<String, String>, file: &[(String, String)]
     }
 }
 
-/// The same listeners on all addresses: what is advertised may be the name of another machine.
+/// The same listeners on all addresses, because an advertised host may not be local.
 fn everywhere(advertised: &str) -> String {
     let one = |entry: &str| match entry.split_once("://") {
         Some((name, address)) => match ListenAddress::parse(address) {
             Ok(ListenAddress::Tcp { port, .. }) => format!("{name}://0.0.0.0:{port}"),
             _ => entry.to_owned(),
         },
-        // Whoever reads it says what is wrong.
+        // Loading the configuration reports the error.
         None => entry.to_owned(),
     };
     advertised.split(',').map(|entry| one(entry.trim())).collect::<Vec<_>>().join(",")
 }
 
-/// Says it as Kafka's log does: whoever starts the images waits for one of these lines.
+/// Prints Kafka's startup lines, which test containers and scripts wait for.
 pub(super) fn say_ready(ready: &Ready, output: &mut Output) -> anyhow::Result<()> {
     let node = ready.node;
     if !ready.listeners.is_empty() {

@@ -7,8 +7,9 @@ use klamm_storage::METADATA_TOPIC;
 
 const KEY: &str = "metadata.log.dir";
 
-/// Drops the setting where the first `-d` has a metadata log: released versions ignore it beside `-d`, and what they
-/// have served with such a command line must still start. One of the `-d` under another path gets the path of the `-d`.
+/// Ignores the setting if the first `-d` has a metadata log: released versions ignored it beside `-d`, and such a
+/// command line must keep working. If it is another path to one of the `-d` directories, it is replaced by that
+/// directory's path.
 pub(super) fn settle(layers: &mut Layers) {
     let Layers { dirs, flags, .. } = layers;
     let (Some(first), Some((_, asked))) = (dirs.first(), flags.iter_mut().rfind(|(name, _)| name == KEY))
@@ -22,7 +23,7 @@ pub(super) fn settle(layers: &mut Layers) {
     let log = first.join(format!("{METADATA_TOPIC}-0"));
     if resolved(first) != place && log.is_dir() {
         tracing::warn!(
-            "{KEY}={asked} is ignored: the metadata log is {}, and stays there. Leave the setting out",
+            "{KEY}={asked} is ignored: the metadata log is {}, and stays there. Remove the setting",
             log.display()
         );
         flags.retain(|(name, _)| name != KEY);

@@ -1,9 +1,9 @@
-//! `klamm serve`: one broker in the foreground.
+//! `klamm serve`: runs one node in the foreground.
 //!
-//! Prints one line on stdout when it accepts connections, tells systemd, and talks on stderr. SIGTERM, SIGHUP and SIGINT
-//! stop it in order: what was read is answered, logs are flushed, the directory is marked clean. Further signals meanwhile
-//! change nothing, as in Kafka: `timeout` and impatient supervisors send more than one. Without a terminal, SIGHUP has a
-//! broker that has certificates read them anew instead.
+//! It prints a line on stdout when it accepts connections, notifies systemd, and logs to stderr. SIGTERM, SIGHUP and
+//! SIGINT start a clean shutdown: requests that were read get their responses, logs are flushed, and the directory is
+//! marked clean. Further signals are ignored, as in Kafka, because `timeout` and some supervisors send more than one.
+//! Without a terminal, SIGHUP reloads the certificates instead, if there are any.
 
 mod environment;
 mod metadata_dir;
@@ -44,12 +44,13 @@ use crate::embedded::check_place;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
-/// Serves clients of Apache Kafka from a log directory in Kafka's format, and creates the directory where it is
-/// missing. Prints `ready node=… listener=…` on stdout once it accepts requests, and tells systemd (Type=notify). Log lines
-/// go to stderr; KLAMM_LOG sets their level (error, warn, info, debug).
+/// Serves Apache Kafka clients from a log directory in Kafka's format, and creates the directory if it is missing.
+/// Prints `ready node=… listener=…` on stdout once it accepts requests, and notifies systemd (Type=notify). Logs go to
+/// stderr; KLAMM_LOG sets their level (error, warn, info, debug).
 ///
-/// Commands with -d DIR keep working beside it: it takes the directory over from those that run, and serves them through
-/// the socket DIR/.klamm.sock. DIR/.lock is empty, but reserves up to 8 MiB so that a broker can start on a full disk.
+/// Commands with -d DIR keep working: the broker takes the directory over from running commands, and serves them
+/// through the socket DIR/.klamm.sock. DIR/.lock is empty, but reserves up to 8 MiB so that a broker can start on a
+/// full disk.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -63,7 +64,7 @@ Examples:
   klamm serve -d data --user anna --audit-log /var/log/klamm/audit.json
   klamm serve --config server.properties --set log.retention.hours=24")]
 pub struct Args {
-    /// Log directory; repeat it for several disks. The first one has the metadata, unless --set names a
+    /// Log directory; repeat for several disks. The first one holds the metadata log, unless --set names a
     /// metadata.log.dir [env: KLAMM_DIR]
     #[arg(short, long = "dir", value_name = "DIR")]
     dirs: Vec<PathBuf>,
@@ -72,7 +73,7 @@ pub struct Args {
     #[arg(long, value_name = "HOST:PORT")]
     listen: Vec<String>,
 
-    /// Address that clients connect to, where it differs from --listen
+    /// Address that clients connect to, if it differs from --listen
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Vec<String>,
 
@@ -80,32 +81,32 @@ pub struct Args {
     #[arg(long, value_name = "ID")]
     node: Option<i32>,
 
-    /// Voters of the quorum. Where this node is one of them, its entry is its controller listener
+    /// Voters of the controller quorum. If this node is one of them, its entry is its controller listener
     #[arg(long, value_name = "ID@HOST:PORT,…")]
     quorum: Option<String>,
 
-    /// Encrypt all listeners, with certificates that klamm makes once. DIR keeps them and the files for clients [default:
-    /// the first log directory]
+    /// Enable TLS on all listeners, with certificates that klamm generates once. DIR stores them and the client
+    /// properties files [default: the first log directory]
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
     tls: Option<Option<PathBuf>>,
 
-    /// Have clients log in (SCRAM), and add this user, who may do everything; repeat it for several. SOURCE of the password
-    /// is file:PATH, env:VARIABLE or - (standard input) [default: klamm draws one]
+    /// Require SASL/SCRAM authentication, and create this super user; repeat for several. SOURCE supplies the password:
+    /// file:PATH, env:VARIABLE or - (standard input) [default: a generated password]
     ///
-    /// The login is in client.properties and librdkafka.properties, in the directory of --tls or the first log directory.
-    /// Everybody else needs a login ('klamm users add') and rights ('klamm acls allow'). In a cluster, give each node the
-    /// same line, with --tls=DIR.
+    /// The credentials are written to client.properties and librdkafka.properties, in the directory of --tls or the
+    /// first log directory. Other clients need credentials ('klamm users add') and ACLs ('klamm acls allow'). In a
+    /// cluster, give every node the same --user flags and --tls=DIR.
     #[arg(long = "user", value_name = "NAME[=SOURCE]")]
     users: Vec<String>,
 
-    /// Write each denied request as JSON, an object a line of FILE, or a record of a topic of this cluster
+    /// Log each denied request as JSON, to a line of FILE or a record of a topic in this cluster
     ///
-    /// The fields are time, principal, host, operation, resource_type, resource, allowed, rule, request, references. Requests
-    /// never wait for the log: what comes faster than it can be written is counted in a field 'lost'.
+    /// The fields are time, principal, host, operation, resource_type, resource, allowed, rule, request, references.
+    /// Requests never wait for the audit log: entries that cannot be written in time are counted in a field 'lost'.
     #[arg(long, value_name = "FILE|topic:NAME")]
     audit_log: Option<String>,
 
-    /// Have the audit log name allowed requests, too
+    /// Also write allowed requests to the audit log
     #[arg(long, requires = "audit_log")]
     audit_allowed: bool,
 
@@ -129,36 +130,32 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Set a configuration key of Kafka; wins over the file
+    /// Set a Kafka configuration key; overrides the file
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_property)]
     settings: Vec<(String, String)>,
 
-    /// Give up when a command that holds the directory does not answer for this long
+    /// Time out if a command that holds the directory does not respond for this long
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration)]
     timeout: Duration,
 }
 
-/// What this node makes for itself and its clients.
+/// What the node sets up at startup besides the broker.
 #[derive(Default)]
 struct Own {
     tls: Option<OwnTls>,
     users: Option<OwnUsers>,
-    /// Where the files for clients are.
+    /// The directory of the client properties files.
     folder: PathBuf,
-    /// What listeners say of TLS, by name.
+    /// TLS settings by listener name.
     listeners: BTreeMap<String, ListenerTls>,
     topics: Vec<AskedTopic>,
     registry: Option<RegistryConfig>,
-    /// It stands in for one of Kafka's container images.
+    /// Whether it replaces one of Kafka's container images.
     is_for_image: bool,
-    /// How long a command that holds a log directory may be silent.
+    /// How long to wait for an unresponsive command that holds a log directory.
     timeout: Duration,
 }
 
-/// Serves until a signal comes.
-///
-/// # Errors
-/// A usage mistake, or why the broker cannot start.
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tls = args.tls.take();
     klamm_observe::log_to_stderr("info");
@@ -198,22 +195,23 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         .enable_all()
         .build()?;
     let exit = runtime.block_on(serve(config, &mut own, audit, output));
-    // A thread that still recovers must not hold up an exit that a signal during the start has asked for.
+    // After a signal during startup, a thread that is still recovering logs must not delay the exit.
     runtime.shutdown_background();
     exit
 }
 
-/// Where `--audit-log` goes.
 fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow::Result<AuditLog> {
     if config.authorizer.is_none() {
         tracing::warn!(
-            "everybody may do everything, so that the audit log stays empty: --user NAME or authorizer.class.name changes that"
+            "no authorizer is configured, so the audit log stays empty: use --user NAME or set authorizer.class.name"
         );
     }
     let target = match target.strip_prefix("topic:") {
         None => AuditTarget::File(target.into()),
         Some(_) if config.client_listeners().next().is_none() => {
-            return Err(usage("a controller alone writes its audit log to a file: '--audit-log FILE'"));
+            return Err(usage(
+                "a controller-only node can write its audit log only to a file: '--audit-log FILE'",
+            ));
         }
         Some(topic) => {
             AuditTarget::Topic(TopicName::new(topic).map_err(|error| usage(format!("--audit-log: {error}")))?)
@@ -223,14 +221,13 @@ fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow
     AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {place}"))
 }
 
-/// Where `--tls` keeps its files.
 fn own_tls(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<OwnTls> {
     let folder = folder.or(layers.dirs.first().map(PathBuf::as_path));
     let folder = folder.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
     Ok(OwnTls::new(folder, layers.dirs.first().map_or(folder, PathBuf::as_path)))
 }
 
-/// Makes certificates and passwords where they are asked for and missing.
+/// Generates the requested certificates and passwords that are missing.
 fn prepare(
     config: BrokerConfig,
     tls: Option<OwnTls>,
@@ -241,14 +238,14 @@ fn prepare(
     if !users.is_empty() {
         if config.client_listeners().next().is_some() && config.sasl.is_empty() {
             return Err(usage(
-                "'--user' needs a listener with a login, and the configuration has none: replace its listeners with \
+                "'--user' needs a SASL listener, and the configuration has none: replace its listeners with \
                 '--listen HOST:PORT', or give one SASL_SSL in listener.security.protocol.map",
             ));
         }
         if tls.is_none() && config.lacks_login_of_nodes() {
             return Err(usage(
-                "'--user' on a node of a cluster needs '--tls=DIR' with the same DIR for all nodes: they log in to each \
-                other by what is in it",
+                "'--user' on a node of a cluster needs '--tls=DIR' with the same DIR for all nodes: they authenticate to each \
+                other with its files",
             ));
         }
     }
@@ -268,21 +265,21 @@ fn prepare(
     Ok((config, Own { tls, users: Some(users), folder, listeners, ..Own::default() }))
 }
 
-/// Makes new log directories so that only their owner reads them: the metadata log has what users log in by.
+/// Creates log directories that only their owner can read, because the metadata log holds the users' credentials.
 fn make_private<'a>(folders: impl Iterator<Item = &'a PathBuf>) {
     for folder in folders.filter(|folder| !folder.exists()) {
         let made = folder.parent().map_or(Ok(()), fs::create_dir_all);
         let made = made.and_then(|()| fs::DirBuilder::new().mode(0o700).create(folder));
         if let Err(error) = made {
-            // Whoever opens the directory says what to do.
-            tracing::debug!("cannot make {}: {error}", folder.display());
+            // Opening the directory reports the error.
+            tracing::debug!("cannot create {}: {error}", folder.display());
         }
     }
 }
 
-/// Says of each listener that others on the network reach what it does not protect.
+/// Warns of each listener that is reachable from the network without TLS or authentication.
 fn warn_of_open_doors(config: &BrokerConfig) {
-    let everything = "whoever reaches it may read and change everything";
+    let everything = "anyone who reaches it can read and change everything";
     for Listener { name, address, protocol, .. } in
         config.listeners.iter().filter(|it| !it.address.is_local())
     {
@@ -290,15 +287,15 @@ fn warn_of_open_doors(config: &BrokerConfig) {
             config.tls.get(name).is_some_and(|tls| tls.client_auth == ClientAuth::Required);
         match protocol {
             SecurityProtocol::Plaintext => tracing::warn!(
-                "listener {name} ({address}) has neither TLS nor a login: {everything}. --tls encrypts it, --user NAME \
-                has clients log in"
+                "listener {name} ({address}) has neither TLS nor authentication: {everything}. --tls encrypts it, --user NAME \
+                enables authentication"
             ),
             SecurityProtocol::Ssl if !asks_for_certificates && config.authorizer.is_none() => tracing::warn!(
-                "listener {name} ({address}) has no login: {everything}. --user NAME has clients log in"
+                "listener {name} ({address}) has no authentication: {everything}. --user NAME enables authentication"
             ),
             SecurityProtocol::SaslPlaintext => tracing::warn!(
-                "listener {name} ({address}) has no TLS: passwords by SCRAM do not cross the network, but all records do, \
-                in clear. --tls encrypts them"
+                "listener {name} ({address}) has no TLS: SCRAM passwords do not cross the network, but all records do, \
+                in plaintext. --tls encrypts them"
             ),
             SecurityProtocol::Ssl | SecurityProtocol::SaslSsl => {}
         }
@@ -370,7 +367,7 @@ async fn announce(
     Ok(())
 }
 
-/// Stops the broker, and then what hears of its last decisions.
+/// Stops the broker, and then the audit log, which must get the last decisions.
 async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopError> {
     let stopped = broker.shutdown().await;
     if let Some(audit) = audit {
@@ -379,7 +376,7 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
     stopped
 }
 
-/// Starts the broker; its users can log in and its topics are there when this returns.
+/// Starts the broker. The bootstrap users and topics exist when this returns.
 async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNode, Holder)> {
     let awaits_schemas = own.registry.is_some();
     let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
@@ -393,7 +390,7 @@ async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNo
     }
 }
 
-/// Has the cluster know the users and topics of the start.
+/// Creates the bootstrap users and topics.
 async fn complete(broker: &mut RunningNode, own: &mut Own) -> anyhow::Result<()> {
     if let Some(users) = &mut own.users {
         users.add_to(broker).await?;
@@ -402,7 +399,7 @@ async fn complete(broker: &mut RunningNode, own: &mut Own) -> anyhow::Result<()>
 }
 
 impl Own {
-    /// Writes what clients need, and says where it is.
+    /// Writes the client properties files, and prints how to use them.
     fn tell_clients(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
         let Some(reached) = Reached::of(broker, self.tls.is_some(), self.users.is_some()) else {
             return Ok(());
@@ -412,8 +409,8 @@ impl Own {
         let (files, needs) = match (&self.users, &self.tls) {
             (None, None) => return Ok(()),
             (Some(users), tls) => {
-                let needs = if tls.is_some() { "TLS and a login" } else { "a login" };
-                // Why no login works has been said.
+                let needs = if tls.is_some() { "TLS and credentials" } else { "credentials" };
+                // The reason has been logged.
                 let Some(files) = users.tell_clients(&reached, client.as_ref())? else { return Ok(()) };
                 (files, needs)
             }
@@ -434,7 +431,7 @@ impl Own {
             ));
             return Ok(());
         }
-        output.say(format_args!("clients need {needs}, and these files have all of it:"));
+        output.say(format_args!("clients need {needs}; these files configure them:"));
         output.say(format_args!("  klamm topics list -F {java}"));
         output.say(format_args!(
             "  kafka-topics.sh --list --bootstrap-server {bootstrap} --command-config {java}"
@@ -447,18 +444,17 @@ impl Own {
     }
 }
 
-/// Says of each further signal that it changes nothing; never resolves.
+/// Logs each further signal; never resolves.
 async fn ignore(signals: &mut Signals) {
     loop {
         signals.next().await;
         tracing::warn!(
-            "the broker is stopping already; only SIGKILL ends it at once, and its logs must be recovered \
-        then"
+            "the broker is already shutting down; SIGKILL ends it immediately, but its logs must then be recovered"
         );
     }
 }
 
-/// The pairs of a server.properties, however it was saved.
+/// Reads a server.properties in UTF-8, UTF-16 or ISO 8859-1.
 fn read_properties(path: &Path) -> anyhow::Result<properties::Pairs> {
     let name = path.display();
     let bytes = fs::read(path).with_context(|| format!("cannot read {name}"))?;
@@ -488,7 +484,7 @@ impl Args {
                 (Some(dir), None) => dirs.push(dir.into()),
                 (None, _) => {
                     return Err(usage(
-                        "no directory is given: use '-d DIR', or '--config FILE' with log.dirs",
+                        "no log directory was given: use '-d DIR', or '--config FILE' with log.dirs",
                     ));
                 }
             }

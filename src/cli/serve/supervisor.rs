@@ -1,4 +1,4 @@
-//! Tells systemd how far the broker is (sd_notify), where the variable `NOTIFY_SOCKET` says that it wants to know.
+//! Notifies systemd of the broker's state (sd_notify), if `NOTIFY_SOCKET` is set.
 
 use std::ffi::OsStr;
 use std::io;
@@ -6,16 +6,14 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// The broker accepts requests.
 pub(super) const READY: &str = "READY=1";
-/// It has begun to stop.
 pub(super) const STOPPING: &str = "STOPPING=1";
 
-/// Tells it. Where that fails the broker runs all the same, and the log has why systemd goes on waiting.
+/// A failure is only logged; it explains why systemd keeps waiting.
 pub(super) fn tell(state: &str) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, state) {
-        tracing::warn!("cannot tell {state} to NOTIFY_SOCKET={}: {error}", socket.display());
+        tracing::warn!("cannot send {state} to NOTIFY_SOCKET={}: {error}", socket.display());
     }
 }
 

@@ -1,4 +1,4 @@
-//! `--topic` and `--durable`: the topics that there are from the start, and how safe what is written to topics is.
+//! `--topic` and `--durable`: bootstrap topics, and flushing before acknowledging.
 
 use std::collections::BTreeMap;
 
@@ -8,32 +8,30 @@ use klamm_types::TopicName;
 
 use super::AskedTopic;
 
-/// The key that `--durable` sets.
 const FLUSH: &str = "log.flush.interval.messages";
-/// The key of the fourth part of a topic in `KAFKA_CREATE_TOPICS`, and what it may be.
+/// The fourth part of a topic in `KAFKA_CREATE_TOPICS`.
 const POLICY: &str = "cleanup.policy";
 const POLICIES: [&str; 2] = ["compact", "delete"];
 
-/// What the start says of topics.
 #[derive(Debug, Default, clap::Args)]
 pub(super) struct TopicArgs {
-    /// Create this topic where it is missing; repeat it for several. One that exists stays as it is
+    /// Create this topic if it is missing; repeat for several. An existing topic is not changed
     ///
-    /// The topic is there before the 'ready' line. In a cluster each node may have the same flag: a topic with more replicas
-    /// than there are brokers is made when enough have joined.
+    /// The topic exists before the 'ready' line. In a cluster, every node may have the same flag: a topic with more
+    /// replicas than there are brokers is created when enough have joined.
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]][,KEY=VALUE…]", value_parser = parse)]
     pub topics: Vec<AskedTopic>,
 
-    /// Acknowledge records when they are on disk, so that they survive a power cut, too; one sync serves all that wait
+    /// Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent
+    /// requests share one fsync
     ///
-    /// It is the same as --set log.flush.interval.messages=1, for Kafka's own topics, too. A topic with flush.messages of its
-    /// own keeps that.
+    /// Equivalent to --set log.flush.interval.messages=1, and applies to internal topics too. A topic's own
+    /// flush.messages overrides it.
     #[arg(long)]
     pub durable: bool,
 }
 
 impl TopicArgs {
-    /// Adds what `--durable` stands for.
     pub(super) fn add_to(&self, settings: &mut Vec<(String, String)>) -> anyhow::Result<()> {
         if !self.durable {
             return Ok(());
@@ -49,7 +47,7 @@ impl TopicArgs {
 /// Checks what can be known before the broker starts.
 pub(super) fn check(topics: &[AskedTopic], config: &BrokerConfig) -> anyhow::Result<()> {
     if !topics.is_empty() && config.client_listeners().next().is_none() {
-        return Err(usage("a controller alone has no topics: give '--topic' to a broker"));
+        return Err(usage("a controller-only node has no topics: give '--topic' to a broker"));
     }
     for (index, AskedTopic { name, settings, .. }) in topics.iter().enumerate() {
         if topics[..index].iter().any(|other| other.name == *name) {
@@ -85,11 +83,11 @@ fn parse(text: &str) -> Result<AskedTopic, String> {
     Ok(topic)
 }
 
-/// Reads the list of `KAFKA_CREATE_TOPICS`: `orders:3:1,events:6:1:compact --config=retention.ms=1000`. Blanks and new lines
-/// may stand between topics, too, and so may `separator`.
+/// Parses `KAFKA_CREATE_TOPICS`: `orders:3:1,events:6:1:compact --config=retention.ms=1000`. White space and
+/// `separator` also separate topics.
 ///
-/// A comma stands between topics and between policies. Right behind a policy it leads to the other policy, where the word is
-/// one: a topic of that name needs its partitions, `delete:1`, or something else than a comma before it.
+/// A comma separates both topics and policies. Directly after a policy, `compact` or `delete` is read as a second
+/// policy; a topic of that name needs a partition count (`delete:1`) or another separator.
 pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<AskedTopic>, String> {
     let is_gap = |c: char| c != ',' && (c.is_whitespace() || c == ';' || separator.contains(c));
     let mut topics: Vec<AskedTopic> = Vec::new();
@@ -103,7 +101,7 @@ pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<AskedTopic>,
     Ok(topics)
 }
 
-/// Adds a topic, or a setting to the last one; `true` where that ends with a policy.
+/// Adds a topic, or a setting to the last topic. Returns whether the word ends with a policy.
 fn add_word(topics: &mut Vec<AskedTopic>, word: &str) -> Result<bool, String> {
     let setting = word.strip_prefix("--config=").unwrap_or(word).split_once('=');
     if let (Some((key, value)), Some(topic)) = (setting, topics.last_mut()) {
@@ -120,7 +118,7 @@ fn add_word(topics: &mut Vec<AskedTopic>, word: &str) -> Result<bool, String> {
     Ok(policy.is_some())
 }
 
-/// Adds a policy to those that the topic has; `false` where the word is none, or the topic has it.
+/// Adds a second policy. Returns `false` if the word is not a policy, or the topic already has it.
 fn add_policy(topic: &mut AskedTopic, word: &str) -> bool {
     let Some(policies) = topic.settings.get_mut(POLICY) else { return false };
     let is_another = POLICIES.contains(&word) && policies.split(',').all(|known| known != word);
@@ -145,23 +143,23 @@ fn parse_counts(text: &str) -> Result<AskedTopic, String> {
     let replicas = count(parts.next(), "replicas")?;
     if let Some(more) = parts.next() {
         return Err(format!(
-            "NAME:PARTITIONS:REPLICAS is expected, and {more:?} comes after it; settings stand behind a comma: \
+            "NAME:PARTITIONS:REPLICAS is expected, and {more:?} comes after it; settings follow a comma: \
             {name}:3:1,cleanup.policy=compact"
         ));
     }
     Ok(AskedTopic { name, partitions, replicas, settings: BTreeMap::new() })
 }
 
-/// A number from 1 on; an empty part leaves it to the broker.
+/// A positive number; an empty part means the broker's default.
 fn count<N: std::str::FromStr + PartialOrd + From<u8>>(
     text: Option<&str>,
     what: &str,
 ) -> Result<Option<N>, String> {
     let Some(text) = text.map(str::trim).filter(|text| !text.is_empty()) else { return Ok(None) };
     let number = text.parse::<N>().ok().filter(|number| *number >= N::from(1));
-    number
-        .map(Some)
-        .ok_or_else(|| format!("{text:?} is no number of {what}: NAME:PARTITIONS:REPLICAS is expected"))
+    number.map(Some).ok_or_else(|| {
+        format!("{text:?} is not a valid number of {what}: NAME:PARTITIONS:REPLICAS is expected")
+    })
 }
 
 #[cfg(test)]
@@ -194,8 +192,8 @@ mod tests {
         for (text, said) in [
             ("", "empty"),
             ("or ders", "illegal"),
-            ("orders:0", "\"0\" is no number of partitions"),
-            ("orders:3:many", "\"many\" is no number of replicas"),
+            ("orders:0", "\"0\" is not a valid number of partitions"),
+            ("orders:3:many", "\"many\" is not a valid number of replicas"),
             ("orders:3:1:compact", "orders:3:1,cleanup.policy=compact"),
             ("orders:3,returns:6", "repeat --topic"),
             ("orders,a=1,a=2", "a twice"),

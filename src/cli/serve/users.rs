@@ -1,5 +1,5 @@
-//! `--user NAME[=SOURCE]`: where a password comes from. Never the command line itself, which others on the machine can
-//! read.
+//! `--user NAME[=SOURCE]`: reads passwords. A password is never accepted on the command line, which other local users
+//! can read.
 
 use std::io;
 use std::path::Path;
@@ -12,7 +12,7 @@ use klamm_security::Secret;
 
 use super::AskedUser;
 
-/// Reads the users of the start. What stands where a source should is not repeated: it may be a password.
+/// An invalid source is not echoed, because it may be a password.
 pub(super) fn read(
     arguments: &[String],
     environment: impl Fn(&str) -> Option<String>,
@@ -23,12 +23,12 @@ pub(super) fn read(
             Some((name, source)) => (name, Some(source)),
             None => (argument.as_str(), None),
         };
-        // It is part of the names of files, too.
+        // The name also becomes part of file names.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '@' | '+');
         if name.is_empty() || !name.chars().all(is_plain) || name == NODES {
             return Err(usage(format!(
-                "--user {name:?}: use letters, digits and any of . _ - @ +; 'klamm users add' takes every other name{}",
-                if name == NODES { ", and the nodes have this one" } else { "" }
+                "--user {name:?}: use letters, digits and any of . _ - @ +; 'klamm users add' accepts any other name{}",
+                if name == NODES { ", and this one is reserved for the nodes" } else { "" }
             )));
         }
         if users.iter().any(|user| user.name == name) {
@@ -56,7 +56,7 @@ fn password(
     } else {
         return Err(usage(format!(
             "--user {name}=…: others on this machine can read a command line. Give the password as file:PATH, \
-            env:VARIABLE or - (standard input), or leave it out: klamm draws one"
+            env:VARIABLE or - (standard input), or omit it to have one generated"
         )));
     };
     let password = text.lines().next().unwrap_or_default();
@@ -65,8 +65,8 @@ fn password(
     }
     if password.trim() != password || password.contains(|c: char| c.is_control() || c == '\\') {
         return Err(bad_file(format!(
-            "--user {name}: the password begins or ends with a blank, or has a backslash or a control character, and clients would read \
-            another one from their files"
+            "--user {name}: the password begins or ends with white space, or contains a backslash or a control character, so clients would read \
+            a different one from their files"
         )));
     }
     Ok(Secret::new(password))
@@ -96,7 +96,7 @@ mod tests {
             (&["anna=env:NOBODYS"], "NOBODYS is not set"),
             (&["../anna"], "letters"),
             (&[""], "letters"),
-            (&["klamm-node"], "the nodes have"),
+            (&["klamm-node"], "reserved for the nodes"),
         ] {
             let said = read(arguments).unwrap_err();
             assert!(said.contains(word) && !said.contains("sesame"), "{said}");

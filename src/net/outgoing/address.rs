@@ -1,4 +1,4 @@
-//! Where brokers are: `HOST:PORT`, `[IPv6]:PORT`, `unix:PATH`, and what brokers say about themselves.
+//! Broker addresses: `HOST:PORT`, `[IPv6]:PORT` and `unix:PATH`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -7,13 +7,10 @@ use std::str::FromStr;
 use klamm_config::SecurityProtocol;
 use thiserror::Error;
 
-/// The port of `HOST` without one.
 const DEFAULT_PORT: u16 = 9092;
 
-/// One broker's address.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Address {
-    /// A name or an IP address, and a port.
     Tcp {
         /// Name, IPv4 or IPv6 address (without brackets).
         host: String,
@@ -22,18 +19,15 @@ pub enum Address {
     Unix(PathBuf),
 }
 
-/// Why a text is no address.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{given:?} is not a broker address: {why} (expected HOST:PORT, [IPV6]:PORT or unix:PATH)")]
 pub struct InvalidAddress {
-    /// The text as it was given.
     pub given: String,
-    /// What is wrong with it.
     pub why: &'static str,
 }
 
 impl Address {
-    /// The address a broker gives in its metadata. A klamm listener on a Unix socket says host=PATH port=0.
+    /// The address in a broker's metadata. A klamm listener on a Unix socket advertises host=PATH, port=0.
     #[must_use]
     pub fn from_metadata(host: &str, port: i32) -> Option<Self> {
         if port == 0 && host.starts_with('/') {
@@ -56,11 +50,11 @@ impl FromStr for Address {
                 Ok(Self::Unix(path.into()))
             };
         }
-        // Java's clients take PROTOCOL://HOST:PORT, and go by security.protocol all the same.
+        // Java clients accept PROTOCOL://HOST:PORT, but still use security.protocol.
         let rest = match text.split_once("://") {
             None => text,
             Some((protocol, rest)) if SecurityProtocol::from_name(protocol).is_some() => rest,
-            Some(_) => return Err(error("no security protocol of Kafka is called so")),
+            Some(_) => return Err(error("unknown security protocol")),
         };
         let (host, port) = split_port(rest).ok_or_else(|| error("the brackets do not match"))?;
         let port = match port {
@@ -75,7 +69,7 @@ impl FromStr for Address {
             return Err(error("the host is empty"));
         }
         if port == 0 {
-            return Err(error("port 0 is not a port to connect to"));
+            return Err(error("cannot connect to port 0"));
         }
         Ok(Self::Tcp { host: host.to_owned(), port })
     }

@@ -1,4 +1,4 @@
-//! Frames of one connection out: `size i32, payload`, in and out.
+//! Reads and writes the frames (`size i32, payload`) of an outgoing connection.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -8,20 +8,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::stream::{ReadHalf, WriteHalf};
 
-/// A frame's buffer grows by at most doubling, from here: a size that is announced is not yet memory.
+/// A frame's buffer starts at this size and at most doubles, so a declared size alone allocates nothing.
 pub(super) const READ_STEP_BYTES: usize = 256 << 10;
 /// The most slices one write hands to the system.
 pub(super) const WRITE_SLICES_MAX: usize = 64;
 
-/// Why there is no frame.
 #[derive(Debug)]
 pub(super) enum FrameError {
     Size(i32),
     Io(io::Error),
 }
 
-/// The next frame without its size. `buffer` keeps what was read beyond it. The one before had `last_bytes`: there is
-/// room for as many at once, so that answers that are all large are not copied from buffer to larger buffer.
+/// The next frame without its size; `buffer` retains what was read beyond it. Space for `last_bytes`, the previous
+/// frame's size, is reserved up front, so that a series of large responses is not copied repeatedly.
 pub(super) async fn read_frame(
     socket: &mut ReadHalf,
     buffer: &mut BytesMut,
@@ -37,8 +36,7 @@ pub(super) async fn read_frame(
     Ok(buffer.split_to(size).freeze())
 }
 
-/// Reads until `buffer` holds `wanted` bytes. Memory grows with what has come, now or the last time, not with what is
-/// announced.
+/// Reads until `buffer` holds `wanted` bytes. Memory grows with the bytes received, not with the declared size.
 async fn fill(
     socket: &mut ReadHalf,
     buffer: &mut BytesMut,
@@ -54,7 +52,7 @@ async fn fill(
             let why = if buffer.is_empty() {
                 "the broker closed it"
             } else {
-                "the broker closed it in the middle of an answer"
+                "the broker closed it in the middle of a response"
             };
             return Err(FrameError::Io(io::Error::new(io::ErrorKind::UnexpectedEof, why)));
         }
@@ -62,7 +60,6 @@ async fn fill(
     Ok(())
 }
 
-/// Writes all of `pieces`.
 pub(super) async fn write_all(socket: &mut WriteHalf, pieces: &mut VecDeque<Bytes>) -> io::Result<()> {
     while !pieces.is_empty() {
         let slices: Vec<IoSlice<'_>> =

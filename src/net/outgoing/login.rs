@@ -1,5 +1,4 @@
-//! How a connection out logs in (SASL): after its ApiVersions, before anything else, and again before the other end
-//! would close it (KIP-368).
+//! SASL authentication of an outgoing connection: after ApiVersions, and again before the session expires (KIP-368).
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,19 +16,18 @@ use klamm_types::random;
 use super::connection::Connection;
 use super::error::ConnectionError;
 
-/// What the other end is shown.
+/// The credentials of a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Login {
     /// Name and password, or a token that does not change.
     By(Proof),
-    /// The token that stands in a file at the time: somebody else renews it.
+    /// A token that is read from a file each time; another process renews it.
     TokenFile { path: PathBuf, extensions: Vec<(String, String)> },
-    /// A token that nobody signs, with these claims, for brokers that accept such.
+    /// An unsigned token with these claims, for brokers that accept one.
     Unsecured { claims: Vec<(String, String)>, lifetime: Duration, extensions: Vec<(String, String)> },
 }
 
 impl Login {
-    /// What has to be agreed on with the other end.
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         match self {
@@ -38,7 +36,7 @@ impl Login {
         }
     }
 
-    /// As whom, and how: for people.
+    /// The user and the mechanism, for messages.
     #[must_use]
     pub fn described(&self) -> String {
         let mechanism = self.mechanism();
@@ -50,7 +48,7 @@ impl Login {
         }
     }
 
-    /// The user whose rights the connection will have, where that is known from here. A token's are its owner's.
+    /// The user of the connection, if the credentials name one. A delegation token authenticates its owner.
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         match self {
@@ -60,7 +58,7 @@ impl Login {
         }
     }
 
-    /// What holds now.
+    /// The current credentials.
     fn proof(&self, now_ms: i64) -> Result<Proof, String> {
         match self {
             Self::By(proof) => Ok(proof.clone()),
@@ -80,38 +78,33 @@ impl Login {
     }
 }
 
-/// One way in, whatever carries the messages: SaslHandshake, then SaslAuthenticate until the other end says that it is done.
+/// One SASL exchange, independent of the transport: SaslHandshake, then SaslAuthenticate until it is complete.
 #[derive(Debug)]
 pub struct Entry {
     exchange: Exchange,
-    /// What is said first.
+    /// The client's first message.
     first: Vec<u8>,
 }
 
-/// What comes after an answer to SaslAuthenticate.
+/// The step after a SaslAuthenticate response.
 #[derive(Debug)]
 pub enum Entered {
-    /// More is to be said.
     Not(SaslAuthenticateRequest),
-    /// We are in, for so long where it is not for ever.
+    /// Authenticated, with the session lifetime if it is limited.
     For(Option<Duration>),
 }
 
 impl Entry {
-    /// The version of SaslHandshake to ask in: the first after which tokens go in requests. Brokers have it since Kafka 1.0.
+    /// The first SaslHandshake version after which tokens are sent in requests. Brokers have it since Kafka 1.0.
     pub const HANDSHAKE_VERSION: i16 = 1;
 
-    /// Begins with the first request.
     pub fn begin(login: &Login, now_ms: i64) -> Result<(Self, SaslHandshakeRequest), String> {
         let proof = login.proof(now_ms)?;
         let (exchange, first) = proof.begin(&random::nonce());
         Ok((Self { exchange, first }, SaslHandshakeRequest { mechanism: proof.mechanism().name().into() }))
     }
 
-    /// The request after the handshake.
-    ///
-    /// # Errors
-    /// Why the other end does not want this mechanism.
+    /// The first SaslAuthenticate request, or why the broker rejects the mechanism.
     pub fn first(&mut self, asked: &SaslHandshakeResponse) -> Result<SaslAuthenticateRequest, String> {
         match ErrorCode::from_wire(asked.error_code) {
             ErrorCode::None => Ok(said(std::mem::take(&mut self.first))),
@@ -120,13 +113,13 @@ impl Entry {
                 Err(format!("it accepts only {}", offered.join(", ")))
             }
             ErrorCode::IllegalSaslState => {
-                Err("this listener asks for no login (security.protocol)".to_owned())
+                Err("this listener does not use SASL (security.protocol)".to_owned())
             }
             code => Err(format!("{} ({})", code.message(), code.name())),
         }
     }
 
-    /// What follows from an answer without an error, or with one that is about us.
+    /// Processes a response that succeeded or that rejects the credentials.
     pub fn next(&mut self, answer: SaslAuthenticateResponse) -> Result<Entered, String> {
         let code = ErrorCode::from_wire(answer.error_code);
         if code != ErrorCode::None {
@@ -149,7 +142,7 @@ fn said(token: Vec<u8>) -> SaslAuthenticateRequest {
 }
 
 impl Connection {
-    /// Proves who we are; returns how long that holds, where it does not for ever.
+    /// Authenticates, and returns the session lifetime if it is limited.
     pub(super) async fn log_in(&self, login: &Login) -> Result<Option<Duration>, ConnectionError> {
         let refused = |why: String| ConnectionError::Login {
             peer: self.peer().into(),
@@ -164,7 +157,7 @@ impl Connection {
             let answer = self.ask(&request, version).await?;
             match ErrorCode::from_wire(answer.error_code) {
                 ErrorCode::None | ErrorCode::SaslAuthenticationFailed | ErrorCode::IllegalSaslState => {}
-                // It has not looked at the proof, and may do so another time.
+                // The broker has not checked the credentials; a later attempt may succeed.
                 code => return Err(ConnectionError::Refused { peer: self.peer().into(), code }),
             }
             match entry.next(answer).map_err(refused)? {
@@ -178,13 +171,13 @@ impl Connection {
         self.start(request, version, self.options().connect_timeout)?.answer().await
     }
 
-    /// Logs in again before `lifetime` is over, for as long as somebody has the connection. Requests wait meanwhile.
+    /// Reauthenticates before `lifetime` ends, until the connection is dropped. Requests wait meanwhile.
     pub(super) fn stay_logged_in(&self, login: Arc<Login>, lifetime: Option<Duration>) {
         let Some(mut lifetime) = lifetime else { return };
         let (weak, clock) = (self.downgrade(), Arc::clone(&self.options().clock));
         self.keep_by(async move {
             loop {
-                // As Kafka's clients: somewhere from 85 to 95 hundredths, so that not all come at once.
+                // Like Kafka's clients: at a random 85 to 95 percent of the lifetime, to spread the load.
                 let percent = 85 + u32::from(random::bytes::<1>()[0]) % 11;
                 clock.wait(lifetime / 100 * percent).await;
                 let Some(connection) = weak.upgrade() else { return };

@@ -1,8 +1,7 @@
-//! One connection out: to a broker, a controller or a voter, over TCP, TLS or a Unix socket.
+//! Outgoing connections to a broker or controller, over TCP, TLS or a Unix socket.
 //!
-//! Requests pipeline, answers come in the order of the requests, frames are bounded: an announced size is
-//! not believed before its bytes are there. Every call ends: it is answered, or fails with a
-//! [`ConnectionError`]; a connection that broke stays broken, and whoever owns it makes another.
+//! Requests are pipelined, responses arrive in request order, and a declared frame size alone allocates nothing. Every
+//! call ends with a response or a [`ConnectionError`]. A broken connection stays broken; its owner opens a new one.
 
 mod address;
 mod connection;

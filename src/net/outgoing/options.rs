@@ -1,4 +1,4 @@
-//! How patient one connection out is, and who it says it is.
+//! The timeouts, limits and credentials of an outgoing connection.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,22 +10,18 @@ use super::login::Login;
 use super::traffic::Traffic;
 use crate::tls::TlsClient;
 
-/// What a connection needs to know.
 #[derive(Clone)]
 pub struct ConnectionOptions {
-    /// `client.id`: what the other end logs and meters by.
+    /// `client.id`
     pub client_id: Arc<str>,
-    /// How long connecting may take, until the other end's ApiVersions are known.
+    /// Includes the negotiation of API versions.
     pub connect_timeout: Duration,
-    /// How long a request may take.
     pub request_timeout: Duration,
-    /// The largest answer that is taken.
     pub receive_bytes_max: usize,
-    /// How connections over TCP are encrypted; `None` leaves them in plain text.
+    /// Applies to TCP only; `None` is plaintext.
     pub tls: Option<Arc<TlsClient>>,
-    /// What the other end is to be shown before it serves anything.
+    /// The SASL credentials.
     pub login: Option<Arc<Login>>,
-    /// Where what is sent and received is counted.
     pub traffic: Option<Arc<Traffic>>,
     pub clock: Arc<dyn Clock>,
 }

@@ -1,4 +1,4 @@
-//! Sockets of any kind as two halves, which share a lock under TLS alone.
+//! Opens sockets of any kind as a read half and a write half. The halves share a lock only under TLS.
 
 use std::fmt;
 use std::io;
@@ -13,32 +13,25 @@ use tokio::net::{TcpStream, UnixStream};
 use super::address::Address;
 use crate::tls::TlsClient;
 
-/// Makes connections to the broker of a log directory, which has no address.
+/// Opens connections to a broker that has no address, such as that of a log directory.
 pub trait Dial: Send + Sync {
-    /// A fresh connection. It takes as long as the broker needs to start.
-    ///
-    /// # Errors
-    /// Why there will be none: another attempt ends the same way.
+    /// Takes as long as the broker needs to start. An error is permanent.
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>>;
 
-    /// Whether a connection that ends means no more than that another process takes the broker's place.
+    /// Whether a closed connection only means that another process has taken over the directory.
     fn has_successors(&self) -> bool {
         false
     }
 
-    /// Looks whether the broker can store records now.
-    ///
-    /// # Errors
-    /// Why it cannot, which no other broker makes up for.
+    /// Fails if the broker's disk is full, which no other broker can make up for.
     fn check_room(&self) -> io::Result<()> {
         Ok(())
     }
 }
 
-/// What [`Dial`] makes.
 pub struct Dialed {
     pub stream: UnixStream,
-    /// Resolves when the other end, though it keeps the connection open, is not to be waited for any longer.
+    /// Resolves when the broker counts as unresponsive although the connection is open.
     pub unresponsive: Boxed<'static, ()>,
 }
 
@@ -48,14 +41,10 @@ impl From<UnixStream> for Dialed {
     }
 }
 
-/// What is read from a broker.
 pub(super) type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
-/// What is written to a broker.
 pub(super) type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// What is connected to.
 pub enum Target<'a> {
-    /// A broker with an address.
     Address(&'a Address),
     /// The broker of a log directory.
     Dial(&'a dyn Dial),
@@ -70,15 +59,15 @@ impl fmt::Display for Target<'_> {
     }
 }
 
-/// One way to an address: a name may have several.
+/// One resolved address; a host name may have several.
 pub(super) enum Way {
     Unix(PathBuf),
     Tcp(SocketAddr),
-    /// The same, to a host whose certificate must have this name.
+    /// With the name that the certificate must have.
     Tls(SocketAddr, String, Arc<TlsClient>),
 }
 
-/// Every way to `address`, in the order in which they are to be tried.
+/// The resolved addresses, in the order in which to try them.
 pub(super) async fn ways(address: &Address, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Way>> {
     Ok(match address {
         Address::Unix(path) => vec![Way::Unix(path.clone())],
@@ -116,10 +105,8 @@ async fn connect_tcp(address: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Connects to `address` and hangs up without a word: whether somebody listens there.
-///
-/// # Errors
-/// The last that the system says, where none of the name's addresses takes the connection.
+/// Checks that something listens at `address`, by connecting and closing. Returns the error of the last resolved
+/// address.
 pub async fn knock(address: &Address) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::NotFound.into());
     for way in ways(address, None).await? {
@@ -131,7 +118,6 @@ pub async fn knock(address: &Address) -> io::Result<()> {
     outcome
 }
 
-/// The two halves of a Unix socket.
 pub(super) fn split_unix(stream: UnixStream) -> (ReadHalf, WriteHalf) {
     let (read, write) = stream.into_split();
     (Box::new(read), Box::new(write))

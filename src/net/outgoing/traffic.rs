@@ -1,8 +1,8 @@
-//! What went over connections, counted for metrics.
+//! Request, response and byte counts of outgoing connections, for metrics.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counts of all connections that are given it.
+/// Shared by all connections whose options name it.
 #[derive(Debug, Default)]
 pub struct Traffic {
     requests: AtomicU64,
@@ -28,7 +28,7 @@ impl Traffic {
         (self.requests.load(Ordering::Relaxed), self.sent_bytes.load(Ordering::Relaxed))
     }
 
-    /// How many answers came, with how many bytes.
+    /// How many responses were received, with how many bytes.
     #[must_use]
     pub fn answers(&self) -> (u64, u64) {
         (self.answers.load(Ordering::Relaxed), self.received_bytes.load(Ordering::Relaxed))

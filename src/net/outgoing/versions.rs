@@ -1,4 +1,4 @@
-//! Which version of each API a broker and we have in common.
+//! Negotiation of API versions with a broker.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -9,7 +9,6 @@ use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 
 use super::error::ConnectionError;
 
-/// What one broker said about itself.
 #[derive(Debug, Clone, Default)]
 pub struct ApiVersions {
     ranges: BTreeMap<i16, RangeInclusive<i16>>,
@@ -17,7 +16,6 @@ pub struct ApiVersions {
 }
 
 impl ApiVersions {
-    /// Reads the broker's answer.
     #[must_use]
     pub fn new(response: &ApiVersionsResponse) -> Self {
         let ranges = response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
@@ -28,7 +26,7 @@ impl ApiVersions {
         Self { ranges: ranges.collect(), finalized_features: features.collect() }
     }
 
-    /// The versions of `key` the broker offers; `None` where it does not know the API.
+    /// `None` if the broker does not support the API.
     #[must_use]
     pub fn range(&self, key: ApiKey) -> Option<RangeInclusive<i16>> {
         self.ranges.get(&key.key()).cloned()
@@ -39,12 +37,12 @@ impl ApiVersions {
         self.ranges.iter().map(|(&key, range)| (key, range))
     }
 
-    /// The cluster's finalised feature levels: name, lowest, highest.
+    /// The cluster's finalized features: name, minimum level, maximum level.
     pub fn finalized_features(&self) -> impl Iterator<Item = (&str, i16, i16)> {
         self.finalized_features.iter().map(|(name, &(min, max))| (name.as_str(), min, max))
     }
 
-    /// The highest version of an API that both know and that is at most `at_most`.
+    /// The highest version that both sides support, up to `at_most`.
     pub fn choose(&self, key: ApiKey, at_most: i16, peer: &Arc<str>) -> Result<i16, ConnectionError> {
         let ours = key.api().versions();
         let theirs = self.range(key);

@@ -1,4 +1,4 @@
-//! A certificate authority of one's own: PEM in, PEM out.
+//! The certificate authority of `serve --tls`. Keys and certificates are PEM.
 
 use std::net::IpAddr;
 
@@ -11,22 +11,21 @@ use rcgen::{
 use super::TlsError;
 use super::pem;
 
-/// A broker signs once for each connection: with a key on P-384 that takes a millisecond, with this one a fortieth of it.
+/// A broker signs once per connection. That takes a millisecond with P-384, and a fortieth of that with P-256.
 static KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
-/// How many years certificates are good for.
+/// The validity of certificates.
 const YEARS: i32 = 10;
-/// A certificate that is good for less is made anew.
+/// A certificate that expires sooner is reissued.
 const SECONDS_LEFT_MIN: i64 = 60 * 86_400;
 const SECONDS_IN_YEAR: i64 = 31_556_952;
 
-/// Signs the certificates of nodes.
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     certificate: String,
 }
 
 impl Authority {
-    /// A new one, and the PEM to read it back from: its key is in it.
+    /// A new authority, and its PEM including the key.
     pub fn generate(now_ms: i64) -> Result<(Self, String), TlsError> {
         let key = KeyPair::generate_for(KEYS)?;
         let mut params = params("klamm authority", &[], now_ms)?;
@@ -37,7 +36,6 @@ impl Authority {
         Ok((Self { issuer: Issuer::new(params, key), certificate }, text))
     }
 
-    /// Reads one back.
     pub fn read(text: &str) -> Result<Self, TlsError> {
         let start = text.find("-----BEGIN CERTIFICATE-----").unwrap_or(text.len());
         let (key, certificate) = text.split_at(start);
@@ -52,13 +50,13 @@ impl Authority {
         &self.certificate
     }
 
-    /// A key with a certificate for these hosts, with which a node greets and connects.
+    /// A key and a certificate for these hosts, valid for both server and client authentication.
     pub fn issue(&self, name: &str, hosts: &[String], now_ms: i64) -> Result<String, TlsError> {
         let uses = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         self.sign(params(name, hosts, now_ms)?, uses)
     }
 
-    /// A key with a certificate for a client, which cannot pass for a node.
+    /// A key and a certificate that is valid for client authentication only.
     pub fn issue_to_client(&self, name: &str, now_ms: i64) -> Result<String, TlsError> {
         self.sign(params(name, &[], now_ms)?, vec![ExtendedKeyUsagePurpose::ClientAuth])
     }
@@ -76,7 +74,7 @@ impl Authority {
         Ok(format!("{}{certificate}{}", key.serialize_pem(), self.certificate))
     }
 
-    /// Whether `issued` is by this authority, for all of these hosts, and good for a while.
+    /// Whether `issued` is signed by this authority, covers all `hosts`, and does not expire soon.
     #[must_use]
     pub fn still_holds(&self, issued: &str, hosts: &[String], now_ms: i64) -> bool {
         let certificates = |text: &str| -> Vec<Vec<u8>> {

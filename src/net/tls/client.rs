@@ -1,4 +1,4 @@
-//! TLS of connections out.
+//! TLS for outgoing connections.
 
 use std::io::{self, BufRead as _, Read, Write};
 use std::sync::Arc;
@@ -16,19 +16,18 @@ use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
 use super::{ReadFile, TlsError, provider, versions};
 
-/// Connects, checks whom it has reached, and shows a certificate where it has one and is asked.
+/// Verifies the server, and presents a client certificate if it has one and the server requests it.
 #[derive(Debug)]
 pub struct TlsClient {
     current: ArcSwap<ClientConfig>,
 }
 
 impl TlsClient {
-    /// Makes it of settings, whose files are read by `read`.
     pub fn new(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Self, TlsError> {
         Ok(Self { current: ArcSwap::new(configure(settings, read)?) })
     }
 
-    /// Connects by other certificates from now on.
+    /// Applies to new connections.
     pub fn renew(&self, settings: &TlsSettings, read: &ReadFile<'_>) -> Result<(), TlsError> {
         self.current.store(configure(settings, read)?);
         Ok(())
@@ -36,15 +35,12 @@ impl TlsClient {
 
     fn session(&self, host: &str) -> io::Result<ClientConnection> {
         let name = ServerName::try_from(host.to_owned())
-            .map_err(|_| refused(format!("{host:?} is no name that a certificate can have")))?;
+            .map_err(|_| refused(format!("{host:?} is not a valid host name for a certificate")))?;
         ClientConnection::new(self.current.load_full(), name)
             .map_err(|error| refused(explain_to_client(&error)))
     }
 
-    /// Encrypts a connection to `host` whose socket blocks. The handshake comes with the first bytes.
-    ///
-    /// # Errors
-    /// The host has no name that a certificate can have.
+    /// Wraps a blocking socket. The handshake happens on first use.
     pub fn connect_blocking<S: Read + Write>(
         &self,
         host: &str,
@@ -53,16 +49,13 @@ impl TlsClient {
         Ok(BlockingTlsStream(StreamOwned::new(self.session(host)?, socket)))
     }
 
-    /// Encrypts a connection to `host`.
-    ///
-    /// # Errors
-    /// What is wrong with whoever answers there, and which setting may be.
+    /// Performs the handshake. An error names the setting that may be wrong.
     pub async fn connect(&self, host: &str, tcp: TcpStream) -> io::Result<TlsStream> {
         let mut stream = TlsStream::new(tcp, self.session(host)?);
         stream.shake_hands().await.map_err(|failure| match failure {
             Failure::Io(error) => error,
             Failure::Closed { .. } | Failure::NotTls(_) => refused(
-                "it closed the connection instead of speaking TLS; its listener may be for security.protocol=PLAINTEXT or \
+                "it closed the connection during the TLS handshake; its listener may use security.protocol=PLAINTEXT or \
                 SASL_PLAINTEXT"
                     .to_owned(),
             ),
@@ -76,18 +69,16 @@ fn refused(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-/// A socket that blocks, encrypted.
 #[derive(Debug)]
 pub struct BlockingTlsStream<S: Read + Write>(StreamOwned<ClientConnection, S>);
 
 impl<S: Read + Write> BlockingTlsStream<S> {
-    /// The socket itself.
     #[must_use]
     pub fn socket(&self) -> &S {
         &self.0.sock
     }
 
-    /// Whether something is there to be read that is no longer in the socket.
+    /// Whether decrypted data is buffered, which polling the socket would not show.
     pub fn has_read_ahead(&mut self) -> bool {
         self.0.conn.reader().fill_buf().is_ok_and(|bytes| !bytes.is_empty())
     }
@@ -128,7 +119,7 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
     made.map(Arc::new).map_err(|error| key_error(error, key_place, place))
 }
 
-/// The authorities that the machine trusts.
+/// The authorities in the system's truststore.
 fn of_the_system() -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = rustls_native_certs::load_native_certs().certs;
     if found.is_empty() {

@@ -1,12 +1,7 @@
-//! TLS, on listeners and on connections out: Kafka's `ssl.*` settings as rustls takes them, and the sockets.
+//! TLS for listeners ([`TlsServer`]) and outgoing connections ([`TlsClient`]): Kafka's `ssl.*` settings on rustls. Both
+//! yield a [`TlsStream`]. [`Authority`] issues bootstrap certificates.
 //!
-//! - [`TlsServer`] greets clients for a listener, and says who they are if they show a certificate;
-//! - [`TlsClient`] connects, and checks whom it has reached;
-//! - [`Authority`] signs certificates for those who have none;
-//! - [`TlsStream`] is what both give: a socket that encrypts.
-//!
-//! Files are read by whoever calls. What a peer does wrong, and what a setting lacks, is said in words that name the
-//! setting.
+//! The caller supplies the function that reads files. Errors name the setting to change.
 
 mod authority;
 mod client;
@@ -35,22 +30,20 @@ pub use stream::TlsStream;
 use thiserror::Error;
 use tracing::warn;
 
-/// How the files that settings name are read.
 pub type ReadFile<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;
 
-/// Why settings make no TLS.
 #[derive(Debug, Error)]
 pub enum TlsError {
     #[error("cannot read {file}: {error}")]
     Read { file: String, error: io::Error },
     #[error(
-        "{file} is a keystore in Java's own format (JKS), which klamm does not read. This makes a PKCS12 file of it: \
+        "{file} is a keystore in Java's own format (JKS), which klamm does not read. Convert it to PKCS12: \
         keytool -importkeystore -srckeystore {file} -destkeystore {file}.p12 -deststoretype PKCS12"
     )]
     Jks { file: String },
     #[error("{place} has no {what}")]
     Missing {
-        /// The file, or the key with the text.
+        /// The file, or the configuration key that holds the PEM text.
         place: String,
         what: &'static str,
     },
@@ -61,24 +54,24 @@ pub enum TlsError {
     #[error("the new certificate is for {new}, the old one for {old}; ssl.allow.dn.changes=true allows that")]
     OtherName { old: String, new: String },
     #[error(
-        "the new certificate is not for {0}, which the old one is for; ssl.allow.san.changes=true allows that"
+        "the new certificate does not cover {0}, which the old one covers; ssl.allow.san.changes=true allows that"
     )]
     FewerHosts(String),
-    #[error("ssl.cipher.suites={0} has none that klamm supports; it has {1}")]
+    #[error("ssl.cipher.suites={0} names no supported cipher suite; klamm supports {1}")]
     CipherSuites(String, String),
     #[error("ssl.principal.mapping.rules: {0}")]
     Rules(#[from] InvalidRules),
     #[error("the certificate authority: {0}")]
     Authority(#[from] rcgen::Error),
-    #[error("the settings of TLS do not go together: {0}")]
+    #[error("inconsistent TLS settings: {0}")]
     Settings(#[from] rustls::Error),
 }
 
-/// The groups that keys are exchanged in. rustls' servers take P-384 from every client that knows it: that costs a broker a
-/// millisecond for each connection, and mostly a round trip more. Clients that know neither of these are not known.
+/// The key exchange groups. A rustls server prefers P-384 if the client supports it, which costs a millisecond per
+/// connection and usually another round trip. No known client supports neither of these two.
 const KEY_EXCHANGES: &[&dyn SupportedKxGroup] = &[kx_group::X25519, kx_group::SECP256R1];
 
-/// The cryptography, with the cipher suites that the settings allow, in their order.
+/// The crypto provider, with the configured cipher suites in their order.
 fn provider(settings: &TlsSettings) -> Result<Arc<CryptoProvider>, TlsError> {
     #[expect(
         deprecated,
@@ -111,7 +104,7 @@ fn provider(settings: &TlsSettings) -> Result<Arc<CryptoProvider>, TlsError> {
     Ok(Arc::new(provider))
 }
 
-/// A cipher suite's name without what Java, OpenSSL and rustls write differently.
+/// Normalizes the differences between the cipher suite names of Java, OpenSSL and rustls.
 fn plain_name(name: &str) -> String {
     let name = name.to_ascii_uppercase().replace('-', "_");
     let name = name.trim_start_matches("TLS13_").trim_start_matches("TLS_").replace("WITH_", "");

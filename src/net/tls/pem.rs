@@ -1,4 +1,4 @@
-//! PEM as configurations have it: the lines of a value in a properties file may have become one.
+//! A lenient PEM parser: a properties file may have joined the lines of a value.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -8,11 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 pub(super) struct Section {
     /// `CERTIFICATE`, `PRIVATE KEY`, …
     pub label: String,
-    /// `None` where the text between is no base64: a key under OpenSSL's old encryption, or damage.
+    /// `None` if the body is not base64: a key in OpenSSL's legacy encryption, or corruption.
     pub der: Option<Vec<u8>>,
 }
 
-/// The blocks of a text; what stands between them says nothing.
+/// Text between the blocks is ignored.
 pub(super) fn sections(text: &str) -> Vec<Section> {
     let mut sections = Vec::new();
     let mut rest = text;

@@ -17,11 +17,11 @@ use super::stream::{Failure, TlsStream};
 use super::trust::{ClientTrust, Trust, holder};
 use super::{ReadFile, TlsError, provider, versions};
 
-/// Greets clients: shows a certificate, and asks for theirs where the listener does.
+/// Performs the server side of handshakes, and requests client certificates if the listener is configured to.
 #[derive(Debug)]
 pub struct TlsServer {
     current: ArcSwap<Current>,
-    /// How a certificate's name becomes a principal's; `None` with SASL, where a certificate names nobody.
+    /// `ssl.principal.mapping.rules`; `None` with SASL, where the certificate does not determine the principal.
     rules: Option<MappingRules>,
     inlined: watch::Sender<ListenerTls>,
 }
@@ -29,13 +29,11 @@ pub struct TlsServer {
 #[derive(Debug)]
 struct Current {
     config: Arc<ServerConfig>,
-    /// What the certificate says.
     holder: Holder,
     inlined: ListenerTls,
 }
 
 impl TlsServer {
-    /// Makes it of a listener's settings, whose files are read by `read`.
     pub fn new(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Self, TlsError> {
         let rules = tls.principal_rules.as_deref().map(MappingRules::parse).transpose()?;
         let current = configure(tls, read)?;
@@ -50,11 +48,8 @@ impl TlsServer {
         self.inlined.subscribe()
     }
 
-    /// Greets with other certificates from now on. Connections that are there go on as they are.
-    ///
-    /// # Errors
-    /// As [`TlsServer::new`]; also where the new certificate names somebody else, or fewer hosts, and the settings do
-    /// not allow that. Then nothing changes.
+    /// Uses new certificates for new connections. Nothing changes if they are unusable, or if they change the subject
+    /// or drop hosts and the settings do not allow that.
     pub fn renew(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<(), TlsError> {
         let next = self.successor(tls, read)?;
         self.inlined.send_replace(next.inlined.clone());
@@ -62,12 +57,12 @@ impl TlsServer {
         Ok(())
     }
 
-    /// Whether [`TlsServer::renew`] would do.
+    /// Whether [`TlsServer::renew`] would succeed.
     pub fn check(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<(), TlsError> {
         self.successor(tls, read).map(drop)
     }
 
-    /// Until when its certificate is good, in seconds since 1970.
+    /// When the certificate expires, in seconds since 1970.
     #[must_use]
     pub fn valid_until(&self) -> i64 {
         self.current.load().holder.valid.1
@@ -88,10 +83,7 @@ impl TlsServer {
         Ok(next)
     }
 
-    /// Encrypts a connection that was accepted, and says who has come.
-    ///
-    /// # Errors
-    /// [`HandshakeError`]; the connection is closed then.
+    /// Performs the handshake on an accepted connection, and returns the client's principal.
     pub async fn greet(&self, tcp: TcpStream) -> Result<(TlsStream, Principal), HandshakeError> {
         let config = Arc::clone(&self.current.load().config);
         let session = ServerConnection::new(config).map_err(HandshakeError::Tls)?;
@@ -156,7 +148,6 @@ fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError
     Ok(Current { config: Arc::new(config), holder, inlined })
 }
 
-/// What is wrong with a key and its certificate.
 pub(super) fn key_error(error: rustls::Error, key: String, certificate: String) -> TlsError {
     match error {
         rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {

@@ -1,4 +1,4 @@
-//! Keystores and truststores: PEM and PKCS12, told apart by what is in them.
+//! Keystores and truststores in PEM or PKCS12. The format is detected from the content.
 
 use klamm_config::{KeyStore, Password, Source, TrustStore};
 use klamm_security::certificate::Holder;
@@ -12,23 +12,21 @@ use super::{ReadFile, TlsError};
 /// How a keystore of Java's own format begins.
 const JKS: &[u8] = b"\xfe\xed\xfe\xed";
 
-/// A private key with its certificates, its own first.
+/// A private key with its certificate chain, leaf first.
 pub(super) struct Identity {
     pub certificates: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
-    /// Where the key stands, for messages.
+    /// The key's file or configuration key, for messages.
     pub key_place: String,
-    /// Where the certificates stand.
+    /// The same for the certificates.
     pub place: String,
 }
 
-/// What a source holds.
 enum Content {
     Pem(Vec<Section>),
     Pkcs12(Vec<u8>),
 }
 
-/// Reads a key and the certificates that go with it.
 pub(super) fn identity(store: &KeyStore, read: &ReadFile<'_>) -> Result<Identity, TlsError> {
     let (place, content) = open(&store.certificates, "ssl.keystore.certificate.chain", read)?;
     let sections = match content {
@@ -49,7 +47,6 @@ pub(super) fn identity(store: &KeyStore, read: &ReadFile<'_>) -> Result<Identity
     Ok(Identity { certificates, key, key_place, place })
 }
 
-/// Reads the authorities that are trusted.
 pub(super) fn authorities(
     store: &TrustStore,
     read: &ReadFile<'_>,
@@ -62,7 +59,7 @@ pub(super) fn authorities(
     let password = store.password.as_ref().map_or("", Password::reveal);
     let archive = Pkcs12Archive::from_pkcs12(&bytes, password)
         .map_err(|error| locked(&place, "ssl.truststore.password", error))?;
-    // Java marks what is trusted. OpenSSL does not; without keys, the file is for nothing else.
+    // Java marks trusted certificates. OpenSSL does not, but a file without keys can have no other purpose.
     let is_trusted = |trusted: bool| trusted || archive.keys.is_empty();
     let trusted = archive.certs.iter().filter(|bag| is_trusted(bag.trusted));
     let trusted: Vec<_> = trusted.map(|bag| CertificateDer::from(bag.cert.as_der().to_vec())).collect();
@@ -139,7 +136,7 @@ fn private_key(
     let der = section.der.clone().ok_or_else(|| {
         unusable(
             "its private key is damaged, or encrypted in a format that klamm does not read; 'openssl pkcs8 -topk8 \
-            -in OLD -out NEW' makes one that it does",
+            -in OLD -out NEW' converts it",
         )
     })?;
     match section.label.as_str() {
@@ -151,10 +148,10 @@ fn private_key(
             let password = password.ok_or_else(|| unusable("its private key needs ssl.key.password"))?;
             let opened = EncryptedPrivateKeyInfoRef::try_from(&*der)
                 .and_then(|encrypted| encrypted.decrypt(password.reveal().as_bytes()));
-            let opened = opened.map_err(|_| unusable("ssl.key.password does not open its private key"))?;
+            let opened = opened.map_err(|_| unusable("ssl.key.password does not decrypt its private key"))?;
             Ok(PrivateKeyDer::Pkcs8(opened.as_bytes().to_vec().into()))
         }
-        other => Err(unusable(&format!("klamm does not read a key of the kind {other}"))),
+        other => Err(unusable(&format!("klamm does not read a key of type {other}"))),
     }
 }
 

@@ -1,7 +1,7 @@
-//! A TCP socket that encrypts, for either end of a connection.
+//! A TLS socket, for either end of a connection.
 //!
-//! What is written stands encrypted in memory until it is flushed, [`PENDING_BYTES_MAX`] at most; what is read is
-//! decrypted when somebody asks for it. A connection on which nothing moves holds no buffers of ours.
+//! Writes are buffered encrypted until they are flushed, up to [`PENDING_BYTES_MAX`]. Input is decrypted on demand. An
+//! idle connection holds no buffers besides those of rustls.
 
 use std::cell::RefCell;
 use std::fs::File;
@@ -21,7 +21,7 @@ use super::explained::explain_to_client;
 const READ_BYTES: usize = 64 << 10;
 /// How much of a file is encrypted at a time.
 const FILE_BYTES: usize = 64 << 10;
-/// From here on what is encrypted has to leave before more is.
+/// Above this, buffered output is flushed before more is encrypted.
 const PENDING_BYTES: usize = 64 << 10;
 /// The most that is encrypted and not sent.
 const PENDING_BYTES_MAX: usize = PENDING_BYTES + FILE_BYTES;
@@ -29,11 +29,10 @@ const PENDING_BYTES_MAX: usize = PENDING_BYTES + FILE_BYTES;
 const HANDSHAKE: u8 = 0x16;
 
 thread_local! {
-    /// What is read from a file stands here until it is encrypted, which the same call does.
+    /// Holds file data between reading and encrypting it, within one call.
     static PAGE: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
-/// An encrypted connection.
 pub struct TlsStream {
     tcp: TcpStream,
     session: Connection,
@@ -50,11 +49,10 @@ impl std::fmt::Debug for TlsStream {
     }
 }
 
-/// Why a handshake ended.
 #[derive(Debug)]
 pub(super) enum Failure {
     Io(io::Error),
-    /// The peer went, after it had sent something or nothing.
+    /// The peer closed the connection.
     Closed {
         has_begun: bool,
     },
@@ -80,7 +78,6 @@ impl TlsStream {
         &self.session
     }
 
-    /// Agrees on keys with the peer.
     pub(super) async fn shake_hands(&mut self) -> Result<(), Failure> {
         let mut has_begun = false;
         std::future::poll_fn(|context| self.poll_handshake(context, &mut has_begun)).await
@@ -107,7 +104,7 @@ impl TlsStream {
             }
             *has_begun = true;
             if let Err(error) = self.decrypt() {
-                // The peer hears why.
+                // Sends the alert.
                 let _ = self.try_flush();
                 return Poll::Ready(Err(Failure::Tls(error)));
             }
@@ -124,7 +121,7 @@ impl TlsStream {
         self.poll_take(context, room, |bytes| buffer.extend_from_slice(bytes))
     }
 
-    /// Hands over what has come, `room` bytes at most.
+    /// Passes up to `room` decrypted bytes to `put`.
     fn poll_take(
         &mut self,
         context: &mut Context<'_>,
@@ -147,7 +144,7 @@ impl TlsStream {
                 self.decrypt().map_err(|error| self.broken(&error))?;
             }
             self.is_ended |= self.has_said_goodbye();
-            // What answers the peer, as new keys, needs nobody to wait for it.
+            // Responses to the peer, such as key updates, need not be waited for.
             self.try_flush()?;
         }
     }
@@ -168,7 +165,7 @@ impl TlsStream {
         taken
     }
 
-    /// Whether the peer has closed its end, and all that came before was taken.
+    /// Whether the peer has sent close_notify, and all earlier data was read.
     fn has_said_goodbye(&mut self) -> bool {
         matches!(self.session.reader().fill_buf(), Ok([]))
     }
@@ -181,11 +178,11 @@ impl TlsStream {
         io::Error::new(io::ErrorKind::InvalidData, why)
     }
 
-    /// Decrypts a part of what was received: the session takes no more at a time.
+    /// Decrypts part of the received data; rustls limits how much it takes at a time.
     fn decrypt(&mut self) -> Result<(), Error> {
         let mut bytes = &self.received[..];
         let all = bytes.len();
-        // Reading from memory fails only where more is waiting to be taken than this stream lets wait.
+        // Fails only if more decrypted data is unread than this stream ever leaves.
         let read = self.session.read_tls(&mut bytes).map_err(|error| Error::General(error.to_string()));
         self.received.advance(all - bytes.len());
         read?;
@@ -201,7 +198,7 @@ impl TlsStream {
         read
     }
 
-    /// Takes the first of `slices`, as many as there is room for.
+    /// Buffers as much of `slices` as fits.
     pub fn poll_write(
         &mut self,
         context: &mut Context<'_>,
@@ -242,7 +239,6 @@ impl TlsStream {
         })
     }
 
-    /// Sends what was written.
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.try_flush()? {
             ready!(self.tcp.poll_write_ready(context))?;
@@ -266,7 +262,7 @@ impl TlsStream {
     }
 }
 
-/// Whoever is left without a word does not know whether that was all.
+/// Without close_notify, the peer cannot tell the end from a truncation.
 impl Drop for TlsStream {
     fn drop(&mut self) {
         if !self.session.is_handshaking() {

@@ -1,5 +1,5 @@
-//! Whose certificates are good. As in Java, a certificate that stands in the truststore itself needs nobody who signed
-//! it, and one that names no hosts is for the host of its common name.
+//! Certificate verification. As in Java, a certificate that is itself in the truststore needs no trusted issuer, and
+//! one without subject alternative names is matched by its common name.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,11 +20,10 @@ use rustls::{
 
 use super::TlsError;
 
-/// What a truststore has.
 #[derive(Debug)]
 pub(super) struct Trust {
     authorities: Arc<RootCertStore>,
-    /// The same certificates, as they are.
+    /// The same certificates as DER.
     known: HashSet<Vec<u8>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -33,13 +32,13 @@ impl Trust {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
         let known = certificates.iter().map(|certificate| certificate.to_vec()).collect();
         let mut authorities = RootCertStore::empty();
-        // Among the system's there may be some that nobody can use any more.
+        // The system's truststore may contain unusable certificates.
         authorities.add_parsable_certificates(certificates);
         let algorithms = provider.signature_verification_algorithms;
         Self { authorities: Arc::new(authorities), known, algorithms }
     }
 
-    /// Whether the certificate itself is trusted, which does not make it good for ever.
+    /// Whether the certificate itself is in the truststore. It must still be within its validity period.
     fn knows(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, Error> {
         if !self.known.contains(certificate.as_ref()) {
             return Ok(false);
@@ -54,19 +53,17 @@ impl Trust {
     }
 }
 
-/// What a certificate says. Those before version 3, which older versions of `openssl x509 -req` make without further
-/// words, are not usable.
+/// Parses a certificate. Versions before 3, which older `openssl x509 -req` creates by default, are rejected.
 pub(super) fn holder(certificate: &CertificateDer<'_>) -> Result<Holder, Error> {
     let holder = Holder::of(certificate).map_err(|_| CertificateError::BadEncoding)?;
     if holder.is_current_version {
         return Ok(holder);
     }
-    let why = "the certificate is one of X.509 version 1, which today's TLS does not take; sign it again with \
+    let why = "the certificate is X.509 version 1, which is not supported; sign it again with \
         extensions (openssl x509 -req -extfile FILE)";
     Err(Error::General(why.to_owned()))
 }
 
-/// Checks what servers show.
 #[derive(Debug)]
 pub(super) struct ServerTrust {
     pub trust: Trust,
@@ -133,7 +130,6 @@ fn is_common_name(holder: &Holder, name: &ServerName<'_>) -> bool {
     }
 }
 
-/// Checks what clients show.
 #[derive(Debug)]
 pub(super) struct ClientTrust {
     trust: Trust,

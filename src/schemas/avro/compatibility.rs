@@ -1,4 +1,4 @@
-//! Whether a reader's Avro schema takes what a writer's has written, by Avro's rules of resolution.
+//! Whether an Avro reader schema can read data of a writer schema, by Avro's schema resolution rules.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,12 +6,12 @@ use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
 use crate::budget::Budget;
 use crate::difference::{Difference, Sides};
 
-/// So many pairs of types are compared: enough for two unions of 3,000 records each.
+/// The maximum number of type pairs to compare: enough for two unions of 3,000 records each.
 const STEPS_MAX: usize = 5_000_000;
-/// So many differences are told.
+/// The maximum number of differences to report.
 const DIFFERENCES_MAX: usize = 1_000;
 
-/// What keeps `reader` from reading what `writer` wrote.
+/// Why `reader` cannot read data written with `writer`.
 #[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
     let mut check = Check {
@@ -43,14 +43,14 @@ struct Check<'a> {
     writer: &'a Document,
     sides: Sides,
     path: Vec<String>,
-    /// Pairs of named types that have been compared, or are being: a type may have itself in it.
+    /// Pairs of named types that have been or are being compared; types can be recursive.
     met: HashSet<(usize, usize)>,
-    /// While only the verdict counts: what is known of each pair, so that none is compared twice.
+    /// Set while only a verdict is needed: the cached verdict of each pair.
     judged: Option<HashMap<(usize, usize), bool>>,
-    /// What remains of them between two such times.
+    /// That cache, while `judged` is `None`.
     verdicts: HashMap<(usize, usize), bool>,
     found: Vec<Difference>,
-    /// How many differences there are, told or not.
+    /// The number of differences, including unreported ones.
     count: usize,
     depth: usize,
     is_too_deep: bool,
@@ -77,7 +77,7 @@ impl Check<'_> {
         self.path.pop();
     }
 
-    /// Whether the two fit, without a word of what does not.
+    /// Whether the two are compatible, without reporting differences.
     fn fits(&mut self, reader: &Schema, writer: &Schema) -> bool {
         let before = self.count;
         let is_first = self.judged.is_none();
@@ -93,7 +93,7 @@ impl Check<'_> {
         fits
     }
 
-    /// Beyond a limit everything fits, so that the comparison ends soon; its verdict does not count then.
+    /// Beyond a limit everything counts as compatible, to end the comparison quickly; its result is then discarded.
     fn schemas(&mut self, reader: &Schema, writer: &Schema) {
         self.is_too_deep |= self.depth >= TYPE_DEPTH_MAX;
         if !self.is_too_deep && self.budget.spend(1) {
@@ -162,7 +162,7 @@ impl Check<'_> {
 
     fn named(&mut self, reader: usize, writer: usize) {
         let pair = (reader, writer);
-        // Most pairs of two unions end here, and are not remembered.
+        // Most pairs of two unions end here, and are not cached.
         if self.judged.is_some() && !self.has_same_name(reader, writer) {
             self.count += 1;
             return;
@@ -260,7 +260,7 @@ impl Check<'_> {
     }
 }
 
-/// Avro's word for the kind of a type, in capitals.
+/// Avro's name for the kind of a type, in upper case.
 fn kind_word(document: &Document, schema: &Schema) -> String {
     match schema.shape {
         Shape::Named(at) => match document.types[at].body {

@@ -1,5 +1,5 @@
-//! Avro's binary form to JSON. Unions come without the name of their branch, decimals as text with all their digits, bytes as
-//! text with a character a byte, as in Avro's own JSON.
+//! Decodes Avro's binary encoding to JSON. Unions omit the branch name, decimals become strings with all their digits,
+//! and bytes become strings with one character per byte, as in Avro's JSON encoding.
 
 use serde_json::{Map, Value, json};
 
@@ -7,7 +7,7 @@ use super::{Body, Document, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
 use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
 
-/// The value that `bytes` hold, all of them.
+/// Decodes one value, which must use all of `bytes`.
 pub fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {
     let mut reader = Reader {
         document,
@@ -28,7 +28,7 @@ struct Reader<'a> {
     rest: &'a [u8],
     length: usize,
     depth: usize,
-    /// A null, or a record of nulls, takes no byte, and names come from the schema.
+    /// Bounds the output, which the input size does not: nulls take no bytes, and names come from the schema.
     budget: Budget,
 }
 
@@ -163,9 +163,9 @@ impl<'a> Reader<'a> {
         loop {
             let mut count = self.long()?;
             if count < 0 {
-                // The block's size in bytes, for those who skip it.
+                // The block's size in bytes, for readers that skip it.
                 self.long()?;
-                count = count.checked_neg().ok_or_else(|| self.fault("a count that no number holds"))?;
+                count = count.checked_neg().ok_or_else(|| self.fault("a block count that overflows"))?;
             }
             if count == 0 {
                 return Ok(());
@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// JSON has no word for what is no number.
+/// JSON has no NaN or infinity, so these become strings.
 fn number(value: f64) -> Value {
     let name = if value.is_nan() {
         "NaN"
@@ -195,7 +195,7 @@ fn latin(bytes: &[u8]) -> Value {
     bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into()
 }
 
-/// The digits of a decimal, where the type is one that fits 128 bits.
+/// The value as a decimal string, if the type is a decimal that fits 128 bits.
 fn decimal(properties: &Map<String, Value>, bytes: &[u8]) -> Option<Value> {
     if !is_decimal(properties) || bytes.len() > 16 {
         return None;

@@ -1,4 +1,4 @@
-//! Whether the defaults of fields are values of their types. That of a union may be of any branch.
+//! Validates the defaults of fields against their types. A union's default may match any branch.
 
 use std::collections::HashMap;
 
@@ -8,10 +8,10 @@ use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Invalid;
 use crate::budget::Budget;
 
-/// So many values are looked at for all defaults of a schema.
+/// The maximum number of values to check for all defaults of a schema.
 const STEPS_MAX: usize = 5_000_000;
 
-/// Checks the defaults that the schema's own text has.
+/// Checks the defaults in the schema's own text, not those of its references.
 pub(super) fn check(document: &Document) -> Result<(), Invalid> {
     let mut check = Check { document, records: HashMap::new(), budget: Budget::new(STEPS_MAX) };
     for named in &document.types[document.own_from..] {
@@ -32,13 +32,13 @@ pub(super) fn check(document: &Document) -> Result<(), Invalid> {
 
 struct Check<'a> {
     document: &'a Document,
-    /// Whether a value, by its address, is one of a record type; `None` while that is being checked.
+    /// Whether a value (by address) matches a record type; `None` while that is being checked.
     records: HashMap<(usize, *const Value), Option<bool>>,
     budget: Budget,
 }
 
 impl Check<'_> {
-    /// An error ends the whole check, and says why.
+    /// An error aborts the whole check.
     fn allows(&mut self, schema: &Schema, value: &Value, depth: usize) -> Result<bool, String> {
         if depth > VALUE_DEPTH_MAX {
             return Err(format!("is nested deeper than the limit of {VALUE_DEPTH_MAX} levels"));

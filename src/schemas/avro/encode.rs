@@ -1,5 +1,5 @@
-//! JSON to Avro's binary form. A value of a union may come with the name of its branch, as in Avro's own JSON, or without: then
-//! it goes to the first branch that takes it. Fields that are missing get their defaults.
+//! Encodes JSON in Avro's binary encoding. A union value may name its branch, as in Avro's JSON encoding; otherwise the
+//! first branch that accepts it is used. Missing fields get their defaults.
 
 use std::collections::{HashMap, HashSet};
 
@@ -9,22 +9,19 @@ use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
 use crate::Unwritable;
 use crate::budget::Budget;
 
-/// Any record may take so many steps, and each of its values so many more: for defaults, and for branches of unions that do not fit.
+/// The step budget of a record, and the addition per value. It bounds defaults and failed union branches.
 const STEPS_MIN: usize = 1 << 20;
 const STEPS_PER_VALUE: usize = 1_000;
-/// A step is one value, or so many bytes, symbols or branches.
+/// A step is one value, or this many bytes, symbols or branches.
 const ITEMS_PER_STEP: usize = 16;
 /// Defaults may fill a record up to this size.
 const FILLED_BYTES_MAX: usize = 256 << 20;
 /// A decimal is padded to a `fixed` of at most this size.
 const DECIMAL_BYTES_MAX: usize = 1_024;
-/// So many symbols or branches a message lists.
+/// The maximum number of symbols or branches in a message.
 const LISTED_MAX: usize = 50;
 
-/// The bytes of `value`.
-///
-/// # Errors
-/// Which field does not fit the schema, and why.
+/// An error names the field that does not match the schema.
 pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
     let mut writer = Writer {
         document,
@@ -40,7 +37,7 @@ pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable>
     Ok(writer.bytes)
 }
 
-/// Where in the value the writer is.
+/// The path to the value being written.
 enum Place<'a> {
     Root,
     Field(&'a Place<'a>, &'a str),
@@ -60,16 +57,16 @@ impl std::fmt::Display for Place<'_> {
 struct Writer<'a> {
     document: &'a Document,
     bytes: Vec<u8>,
-    /// It writes a field's default, in which a decimal stands as its bytes.
+    /// Set while writing a field's default, in which a decimal is given as bytes.
     is_default: bool,
     depth: usize,
     budget: Budget,
-    /// The whole value, until it has been needed to raise the budget.
+    /// The whole value, until its size has been added to the budget.
     uncounted: Option<&'a Value>,
-    /// Once a limit is passed, no other branch of a union is tried.
+    /// Once a limit is exceeded, no other union branch is tried.
     beyond_limit: Option<Unwritable>,
-    /// By the addresses of a union and a value: the attempt that has succeeded, or why none has. Without it, a value in unions
-    /// of similar records is written once for each combination of their branches.
+    /// By the addresses of a union and a value: the attempt that succeeded, or the error. Without this cache, a value
+    /// in nested unions of similar records is written once per combination of branches.
     choices: HashMap<(*const Schema, *const Value), Result<usize, Unwritable>>,
 }
 
@@ -100,7 +97,7 @@ impl Writer<'_> {
         written
     }
 
-    /// Spends `steps`, and says which limit is passed, if any.
+    /// Spends `steps`, and returns the limit that is exceeded, if any.
     fn passed_limit(&mut self, steps: usize) -> Option<String> {
         if !self.budget.spend(steps)
             && let Some(whole) = self.uncounted.take()
@@ -216,7 +213,7 @@ impl Writer<'_> {
         Err(why)
     }
 
-    /// The branches that may take `value`, each with what it would take: first one that the value names.
+    /// The candidate branches, each with the value to encode. A branch that the value names comes first.
     fn attempts<'v>(&mut self, branches: &[Schema], value: &'v Value) -> Vec<(usize, &'v Value)> {
         self.budget.spend(branches.len() / ITEMS_PER_STEP);
         let named =
@@ -236,7 +233,7 @@ impl Writer<'_> {
         index
     }
 
-    /// Whether the kind of `value` is that of a branch, so that the message names what is wrong within.
+    /// Whether the JSON type of `value` suits a branch, so that an error can name what is wrong inside it.
     fn may_be(&mut self, branch: &Schema, value: &Value) -> bool {
         match (&branch.shape, value) {
             (Shape::Null, value) => value.is_null(),
@@ -335,7 +332,7 @@ fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>, separator: &str) ->
     names.take(LISTED_MAX).chain(more).collect::<Vec<_>>().join(separator)
 }
 
-/// A number without a fraction, also written as text.
+/// An integer, or a float without a fraction.
 fn whole(value: &Value) -> Option<i64> {
     value
         .as_i64()
@@ -356,7 +353,7 @@ fn latin(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|c| u8::try_from(c).ok()).collect()
 }
 
-/// A decimal's digits as one number: from text or a number, with at most as many behind the point as the scale says.
+/// The unscaled value of a decimal, from a string or number with at most `scale` fractional digits.
 fn unscaled(properties: &Map<String, Value>, value: &Value) -> Option<i128> {
     let scale = properties.get("scale").map_or(Some(0), Value::as_u64)?;
     let scale = usize::try_from(scale).ok().filter(|scale| *scale <= 38)?;
@@ -374,7 +371,7 @@ fn unscaled(properties: &Map<String, Value>, value: &Value) -> Option<i128> {
     format!("{whole}{kept:0<scale$}").parse().ok()
 }
 
-/// The bytes of a number in two's complement, without those that say nothing.
+/// The shortest two's complement representation.
 fn shortest(value: i128) -> Vec<u8> {
     let bytes = value.to_be_bytes();
     let says_nothing = |at: &usize| {

@@ -1,5 +1,5 @@
-//! Avro schemas: what they say ([`parse`]), the one text that each has ([`print`]), whether one reads what another wrote
-//! ([`compatibility`]), and records in JSON ([`decode`], [`encode`]).
+//! Avro schemas: parsing ([`parse`]), canonical text ([`print`]), [`compatibility`], and conversion of records to and
+//! from JSON ([`decode`], [`encode`]).
 
 pub mod compatibility;
 pub mod decode;
@@ -10,31 +10,30 @@ pub mod print;
 
 use serde_json::{Map, Value};
 
-/// Values may be nested so deeply, in a record or a default; a union counts as a level. JSON input, which has at most 128 levels,
-/// stays below it.
+/// The maximum nesting of a record or default; a union counts as a level. JSON input has at most 128 levels and stays
+/// below it.
 const VALUE_DEPTH_MAX: usize = 300;
-/// Types may be nested so deeply where names are followed.
+/// The maximum nesting of types, following names.
 const TYPE_DEPTH_MAX: usize = 5_000;
 
 /// A schema with all named types that it mentions.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// Named types, in the order of their definitions: first those of the references.
+    /// Named types in order of definition, those of the references first.
     pub types: Vec<Named>,
-    /// Where the types begin that the schema's own text defines.
+    /// The index of the first type that the schema's own text defines.
     pub own_from: usize,
     pub root: Schema,
 }
 
-/// A type where it is used.
+/// One use of a type.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schema {
     pub shape: Shape,
-    /// What Avro does not define, `logicalType` among it.
+    /// Attributes that Avro does not define, including `logicalType`.
     pub properties: Map<String, Value>,
 }
 
-/// What a value looks like.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Shape {
     Null,
@@ -52,7 +51,6 @@ pub enum Shape {
     Named(usize),
 }
 
-/// A type with a name.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Named {
     /// With its namespace.
@@ -63,7 +61,6 @@ pub struct Named {
     pub properties: Map<String, Value>,
 }
 
-/// What a named type consists of.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Body {
     Record { fields: Vec<Field>, is_error: bool },
@@ -71,14 +68,13 @@ pub enum Body {
     Fixed { size: usize },
 }
 
-/// A field of a record.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Field {
     pub name: String,
     pub doc: Option<String>,
     pub schema: Schema,
     pub default: Option<Value>,
-    /// `descending` or `ignore`; ascending is not said.
+    /// `descending` or `ignore`; `None` is ascending.
     pub order: Option<String>,
     pub aliases: Vec<String>,
     pub properties: Map<String, Value>,
@@ -106,7 +102,7 @@ impl Named {
 }
 
 impl Document {
-    /// The word for a type in messages and in JSON that names a branch of a union.
+    /// A type's name in messages, and in JSON that names a union branch.
     #[must_use]
     pub fn type_name<'a>(&'a self, schema: &'a Schema) -> &'a str {
         match &schema.shape {

@@ -1,5 +1,5 @@
-//! Reads the JSON of an Avro schema, by the rules of Avro's own parser: names stand in the namespace around them, a name is
-//! defined once, a union has no union in it and no type twice.
+//! Parses an Avro schema by the rules of Avro's own parser: names inherit the enclosing namespace, a name is defined
+//! once, and a union contains no union and no type twice.
 
 use std::collections::{HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
@@ -10,15 +10,15 @@ use super::{Body, Document, Field, Named, Schema, Shape};
 use crate::Invalid;
 use crate::budget::Budget;
 
-/// What Avro defines for a type; everything else is a property.
+/// The attributes that Avro defines for a type; all others are properties.
 const OF_TYPES: &[&str] =
     &["type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values"];
 const OF_FIELDS: &[&str] = &["type", "name", "doc", "aliases", "default", "order"];
-/// All names of types together, each with its namespace, wherever it stands.
+/// The limit on the total size of all fully qualified type names, counting each use.
 const NAME_BYTES_MAX: usize = 64 << 20;
 
-/// Reads `text`; `references` are the schemas that it may name types of, each after those that it needs itself. What is
-/// new has its defaults checked: older releases of Avro let wrong ones pass.
+/// `references` are the schemas whose types `text` may name, in dependency order. Defaults are validated only if
+/// `is_new`, because older Avro releases accepted invalid ones.
 pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, Invalid> {
     let mut reader = Reader {
         types: Vec::new(),
@@ -31,7 +31,7 @@ pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, 
     }
     let own_from = reader.types.len();
     reader.is_new = is_new;
-    // A name alone is a schema, too: people send `string` as often as `"string"`.
+    // Clients send `string` as often as `"string"`.
     let root = match crate::parse_json(text) {
         Ok(value) => reader.read(&value, "", "")?,
         Err(_) if Schema::of_word(text.trim()).is_some() => {
@@ -49,7 +49,7 @@ pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, 
 }
 
 struct Reader {
-    /// `None` while a type is being read: it may mention itself.
+    /// `None` while a type is being parsed; it may refer to itself.
     types: Vec<Option<Named>>,
     by_name: HashMap<String, usize>,
     name_bytes: Budget,
@@ -57,7 +57,7 @@ struct Reader {
 }
 
 impl Schema {
-    /// A type that Avro has a word for.
+    /// A primitive type.
     fn of_word(word: &str) -> Option<Self> {
         Some(Self::plain(match word {
             "null" => Shape::Null,
@@ -131,7 +131,7 @@ impl Reader {
     fn object(&mut self, object: &Map<String, Value>, space: &str, path: &str) -> Result<Schema, Invalid> {
         let kind = match object.get("type") {
             Some(Value::String(kind)) => kind.as_str(),
-            // {"type": {"type": "string"}} says the same as the inner object.
+            // {"type": {"type": "string"}} means the same as the inner object.
             Some(inner @ (Value::Object(_) | Value::Array(_))) => {
                 return self.read(inner, space, &format!("{path}/type"));
             }
@@ -267,7 +267,7 @@ fn enumeration(object: &Map<String, Value>, path: &str) -> Result<Body, Invalid>
     Ok(Body::Enum { symbols, default })
 }
 
-/// What no two branches of a union may share.
+/// Must be unique among the branches of a union.
 fn branch_key(shape: &Shape) -> (Discriminant<Shape>, usize) {
     (discriminant(shape), if let Shape::Named(at) = shape { *at } else { 0 })
 }

@@ -1,5 +1,5 @@
-//! The one text of an Avro schema: without white space, the keys in the order of Avro's own printer. Two texts that say the
-//! same, documentation included, come out alike.
+//! The canonical text of an Avro schema: no white space, and keys in the order of Avro's own printer. Equivalent
+//! schemas with the same documentation get the same text.
 
 use std::collections::HashSet;
 
@@ -9,16 +9,13 @@ use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
 use crate::Invalid;
 
 impl Document {
-    /// The text that is kept; types of references are mentioned by their names.
+    /// The text that is stored. Types of references appear by name.
     #[must_use]
     pub fn canonical(&self) -> String {
         self.text(self.own_from, false).0
     }
 
-    /// The text with all types of references in it.
-    ///
-    /// # Errors
-    /// Where a chain of types that name each other is too long.
+    /// The text with the types of references inlined. Fails if they are nested too deeply.
     pub fn resolved(&self) -> Result<String, Invalid> {
         match self.text(0, false) {
             (text, true) => Ok(text),
@@ -29,13 +26,14 @@ impl Document {
         }
     }
 
-    /// The text in which the order of properties does not count: they stand sorted.
+    /// The canonical text with sorted properties.
     #[must_use]
     pub fn normalized(&self) -> String {
         self.text(self.own_from, true).0
     }
 
-    /// The text, and whether it is whole. The schema's own types always are: they stand as deep as in its JSON.
+    /// The text, and whether it is complete. The schema's own types always are, being nested only as deeply as its
+    /// JSON.
     fn text(&self, own_from: usize, is_sorted: bool) -> (String, bool) {
         let mut printer =
             Printer { document: self, defined: (0..own_from).collect(), is_sorted, depth: 0, is_whole: true };
@@ -45,7 +43,7 @@ impl Document {
 
 struct Printer<'a> {
     document: &'a Document,
-    /// Types that have been written, or stand in a reference.
+    /// Types that have been printed, or that a reference defines.
     defined: HashSet<usize>,
     is_sorted: bool,
     depth: usize,

@@ -1,4 +1,5 @@
-//! One JSON Schema beside another, part by part. Only what is incompatible is kept; each pair of parts is compared once.
+//! Compares two JSON Schemas subschema by subschema. Only incompatible changes are recorded, and each pair is compared
+//! once.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::rc::Rc;
@@ -10,23 +11,23 @@ use super::compatibility::Change;
 use super::load::{Array, Beyond, Criterion, Model, Node, Number, Object, Text};
 use crate::budget::Budget;
 
-/// So many changes are told of one part.
+/// The maximum number of changes to report per subschema.
 const CHANGES_MAX: usize = 100;
-/// Parts that stand so deep in each other are not compared any more, and count as different.
+/// Subschemas that are nested deeper are not compared, and count as different.
 const DEPTH_MAX: usize = 400;
 
 type Changes = Vec<Change>;
 
-/// So many pairs of parts are compared: enough for two schemas with 500 alternatives each.
+/// The maximum number of pairs to compare: enough for two schemas with 500 alternatives each.
 const STEPS_MAX: usize = 250_000;
-/// The work within all pairs, in names and values that are looked at; patterns count as so many of them.
+/// The limit on the work within all pairs, in names and values examined. Patterns cost the amounts below.
 const WORK_MAX: usize = 20_000_000;
 const WORK_OF_COMPILING: usize = 20_000;
 const WORK_OF_MATCHING: usize = 20;
-/// A name that takes more does not match.
+/// A name that needs more backtracking does not match.
 const BACKTRACKS_MAX: usize = 10_000;
 
-/// Two schemas, and what is known of their parts.
+/// Two schemas, and the cached results of their subschemas.
 pub(super) struct Comparison<'a> {
     original: &'a Model,
     update: &'a Model,
@@ -35,16 +36,15 @@ pub(super) struct Comparison<'a> {
     effort: Effort,
 }
 
-/// What a comparison has cost so far, with those that `not` starts the other way round.
+/// The cost so far, including the reversed comparisons that `not` starts.
 struct Effort {
     steps: usize,
     work: Budget,
     is_too_deep: bool,
-    /// `None` for one that is invalid.
+    /// `None` for an invalid pattern.
     patterns: HashMap<String, Option<Regex>>,
 }
 
-/// A list of changes with the path that all of them stand below.
 trait Add {
     fn add(&mut self, path: &str, kind: &'static str);
     fn add_below(&mut self, path: &str, changes: &[Change]);
@@ -72,7 +72,7 @@ impl<'a> Comparison<'a> {
         Self { original, update, known: HashMap::new(), depth: 0, effort }
     }
 
-    /// What keeps `update` from taking what `original` took; a part that is missing takes anything.
+    /// Why `update` rejects values that `original` accepted. A missing subschema accepts anything.
     pub(super) fn of(&mut self, original: Option<usize>, update: Option<usize>) -> Rc<Changes> {
         let (original, update) = match (original, update) {
             (_, None) => return Rc::default(),
@@ -82,7 +82,7 @@ impl<'a> Comparison<'a> {
         if let Some(known) = self.known.get(&(original, update)) {
             return Rc::clone(known);
         }
-        // Parts that have themselves in them differ by what else differs in them.
+        // A recursive subschema differs only by its other differences.
         self.known.insert((original, update), Rc::default());
         self.depth += 1;
         self.effort.steps += 1;
@@ -102,12 +102,12 @@ impl<'a> Comparison<'a> {
         changes
     }
 
-    /// Whether the schemas have so many parts that their comparison was given up.
+    /// Whether the comparison was abandoned for its size.
     pub(super) fn is_endless(&self) -> bool {
         self.effort.steps > STEPS_MAX || self.effort.work.is_exceeded()
     }
 
-    /// The limit because of which parts count as different.
+    /// The exceeded limit that made subschemas count as different.
     pub(super) fn passed_limit(&self) -> Option<String> {
         if self.is_endless() {
             return Some(format!("{STEPS_MAX} pairs of parts and {WORK_MAX} names and values"));
@@ -115,7 +115,7 @@ impl<'a> Comparison<'a> {
         self.effort.is_too_deep.then(|| format!("{DEPTH_MAX} levels of nested schemas"))
     }
 
-    /// What a partially open content model says of a property.
+    /// The schema that a partially open content model applies to a property.
     fn partial(&mut self, object: &Object, name: &str) -> Option<usize> {
         let Effort { work, patterns, .. } = &mut self.effort;
         for (pattern, at) in &object.patterns {
@@ -179,7 +179,7 @@ impl<'a> Comparison<'a> {
         changes
     }
 
-    /// What is forbidden may become less, not more.
+    /// The negated schema may narrow, but not widen.
     fn not(&mut self, original: usize, update: usize, changes: &mut Changes) {
         let mut turned = Comparison::new(self.update, self.original);
         turned.depth = self.depth;
@@ -372,7 +372,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// What is said of properties or items that have no schema of their own.
+    /// Compares the rules for additional properties or items.
     fn beyond(
         &mut self,
         pair: (Beyond, Beyond),
@@ -391,13 +391,13 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// What forbids, and what narrows.
+/// The error types for forbidding and for narrowing.
 const PROPERTIES: [&str; 2] = ["ADDITIONAL_PROPERTIES_REMOVED", "ADDITIONAL_PROPERTIES_NARROWED"];
 const LEFT_PROPERTIES: [&str; 2] = ["UNEVALUATED_PROPERTIES_REMOVED", "UNEVALUATED_PROPERTIES_NARROWED"];
 const ITEMS: [&str; 2] = ["ADDITIONAL_ITEMS_REMOVED", "ADDITIONAL_ITEMS_NARROWED"];
 const LEFT_ITEMS: [&str; 2] = ["UNEVALUATED_ITEMS_REMOVED", "UNEVALUATED_ITEMS_NARROWED"];
 
-/// A bound that is new, and one that has moved inwards.
+/// The error types for a new bound and for a tightened one.
 type Bound = [&'static str; 2];
 const MAX_LENGTH: Bound = ["MAX_LENGTH_ADDED", "MAX_LENGTH_DECREASED"];
 const MIN_LENGTH: Bound = ["MIN_LENGTH_ADDED", "MIN_LENGTH_INCREASED"];
@@ -453,7 +453,7 @@ fn numbers(one: &Number, other: &Number, changes: &mut Changes) {
     }
 }
 
-/// Whether `one` is a whole number of `other`s, as far as numbers with a fraction can tell.
+/// Whether `one` is a multiple of `other`, within floating-point tolerance.
 fn is_multiple(one: f64, other: f64) -> bool {
     let times = one / other;
     other != 0.0 && (times - times.round()).abs() < 1e-9 * times.abs().max(1.0)
@@ -470,7 +470,7 @@ fn is_open(object: &Object) -> bool {
     object.patterns.is_empty() && object.beyond == Beyond::Allowed
 }
 
-/// About how many names and values the comparison of two parts looks at, without the parts within them.
+/// Roughly how many names and values a comparison of two subschemas examines, without nested ones.
 fn work(one: &Node, other: &Node) -> usize {
     let needs = |object: &Object| {
         object.needed_schemas.len()
@@ -489,7 +489,7 @@ fn work(one: &Node, other: &Node) -> usize {
     }
 }
 
-/// The parts without those that say the same as an earlier one.
+/// Removes duplicate subschemas.
 fn distinct(model: &Model, parts: &[usize]) -> Vec<usize> {
     let mut kept: Vec<usize> = Vec::new();
     let mut seen = BTreeSet::new();
@@ -502,7 +502,7 @@ fn distinct(model: &Model, parts: &[usize]) -> Vec<usize> {
     kept
 }
 
-/// How many parts can each have one of their own, where `fitting` lists what each could have.
+/// The size of a maximum bipartite matching; `fitting` lists the candidates of each subschema.
 fn matched(fitting: &[Vec<usize>], count: usize) -> usize {
     fn place(at: usize, fitting: &[Vec<usize>], taken: &mut [Option<usize>], tried: &mut [bool]) -> bool {
         fitting[at].iter().any(|&other| {

@@ -1,11 +1,12 @@
-//! Whether a JSON Schema takes every value that an earlier one took.
+//! Whether a JSON Schema accepts every value that an earlier one accepted.
 //!
-//! What counts most is the *content model* of an object, what it says of properties that it does not name. An open model takes
-//! them all: a property that is added narrows it, since values may have had it with anything in it. A closed one takes none: an
-//! optional property can be added, and none removed. One in between takes those that fit a pattern or a schema, and what is
-//! added or removed has to fit the same. Arrays with a schema for each place have content models, too.
+//! The main factor is an object's *content model*, its rule for properties that it does not name. An open model accepts
+//! them all, so adding a property narrows it: values may have had that property with any content. A closed model
+//! accepts none, so an optional property can be added, and none removed. A partially open model accepts those that
+//! match a pattern or schema, and added or removed properties must match it too. Tuple arrays have content models as
+//! well.
 //!
-//! The verdicts, and the names of the differences, are those of Confluent's registry.
+//! The verdicts and the error types are those of Confluent's registry.
 
 use super::Document;
 use super::compare::Comparison;
@@ -19,7 +20,7 @@ pub(super) struct Change {
     pub(super) path: String,
 }
 
-/// What keeps `reader` from taking what `writer` took.
+/// Why `reader` rejects values that `writer` accepted.
 #[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
     let (update, original) = match (Model::of(reader), Model::of(writer)) {
@@ -39,7 +40,6 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
     }
 }
 
-/// What a change means, in a sentence.
 fn describe(change: &Change, sides: Sides) -> String {
     let Sides { reader, writer } = sides;
     let (kind, place) = (change.kind, format!("path '#/{}'", change.path));

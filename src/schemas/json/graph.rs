@@ -1,5 +1,6 @@
-//! Which schemas the validator applies from which others, to bound its work: it has no limits of its own. It recurses once for each
-//! schema that `$ref`, `allOf` and their like apply to the same value, and to explain a failure it follows every path there is.
+//! The graph of which schemas apply which others, used to bound the work of the validator, which has no limits of its
+//! own. It recurses once for each schema that `$ref`, `allOf` and the like apply to the same value, and follows every
+//! path to explain a failure.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,9 +11,9 @@ use super::validator::BASE;
 use crate::Invalid;
 use crate::budget::Budget;
 
-/// So many schemas may be applied within each other to one value.
+/// The maximum nesting of schemas that apply to the same value.
 const CHAIN_MAX: usize = 2_000;
-/// Cycles that never reach a part of the value may branch so often: each branch can double the work.
+/// The maximum number of branches in cycles that stay on the same value; each branch can double the work.
 const CYCLE_BRANCHES_MAX: usize = 16;
 
 /// A schema, by its address in memory, or all schemas that have a dynamic anchor.
@@ -22,13 +23,13 @@ enum Node<'a> {
     Anchor(&'a str),
 }
 
-/// The schemas that one applies, by their numbers.
+/// The schemas that one schema applies, by index.
 #[derive(Debug, Default)]
 struct Applied {
     to_same: Vec<usize>,
     /// By the name of a property, or the index of an item.
     to_named: HashMap<String, Vec<usize>>,
-    /// To the parts that `to_named` does not have.
+    /// Applied to the members that `to_named` does not list.
     to_others: Vec<usize>,
     to_all: Vec<usize>,
 }
@@ -94,7 +95,8 @@ impl<'a> Builder<'a> {
 }
 
 impl Graph {
-    /// That of `root`, which `registry` has at [`BASE`]. A reference that leads nowhere is left out: compiling reports it.
+    /// The graph of `root`, which `registry` has at [`BASE`]. Unresolved references are omitted; compiling reports
+    /// them.
     pub(super) fn of(registry: &Registry<'_>, root: &Value, draft: Draft) -> Self {
         let (mut builder, mut seen) = (Builder::default(), HashSet::new());
         builder.number(Node::Schema(root));
@@ -152,7 +154,7 @@ impl Graph {
         true
     }
 
-    /// An upper bound of the number of schemas that are applied within each other to one value.
+    /// An upper bound on the nesting of schemas that apply to the same value.
     pub(super) fn longest_chain(&self) -> Result<usize, Invalid> {
         let (chain, branches) = self.measure();
         let what = if chain > CHAIN_MAX {
@@ -167,8 +169,8 @@ impl Graph {
         Err(Invalid::new("", what))
     }
 
-    /// The longest chain, and how often cycles branch. Chains are taken off at both ends; what remains are cycles, in which the
-    /// validator applies each schema once at most.
+    /// The longest chain, and the number of branches in cycles. Chains are peeled off at both ends; what remains are
+    /// cycles, in which the validator applies each schema at most once.
     fn measure(&self) -> (usize, usize) {
         let (count, nodes) = (self.nodes.len(), self.nodes.iter().enumerate());
         let mut edges: Vec<_> =
@@ -186,7 +188,7 @@ impl Graph {
     }
 }
 
-/// Removes the nodes that no edge leaves, round after round, with the edges to them; returns how many rounds that took.
+/// Repeatedly removes the nodes without outgoing edges, and the edges to them. Returns the number of rounds.
 fn peel(edges: &mut Vec<(usize, usize)>, count: usize) -> usize {
     let (mut leaving, mut sources) = (vec![0_usize; count], vec![Vec::new(); count]);
     for &(from, to) in edges.iter() {
@@ -205,7 +207,7 @@ fn peel(edges: &mut Vec<(usize, usize)>, count: usize) -> usize {
     rounds
 }
 
-/// The parts of `schema` that are applied to the same value as it is.
+/// The subschemas that apply to the same value as `schema`.
 fn applied_in_place(schema: &Value) -> impl Iterator<Item = &Value> {
     let single = ["not", "if", "then", "else"].into_iter().filter_map(|key| schema.get(key));
     let listed =

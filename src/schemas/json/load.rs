@@ -1,4 +1,5 @@
-//! A JSON Schema as the kinds of values that it takes, with all references followed: what two schemas are compared by.
+//! The model by which JSON Schemas are compared: the kinds of values that a schema accepts, with all references
+//! resolved.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,23 +9,23 @@ use super::Document;
 use crate::Invalid;
 use crate::budget::Budget;
 
-/// A schema may have so many parts, those of its references included.
+/// The maximum number of subschemas, including those of references.
 const NODES_MAX: usize = 200_000;
 
-/// Parts may stand so deep in each other, those behind references included.
+/// The maximum nesting of subschemas, following references.
 const DEPTH_MAX: usize = 1_000;
 
-/// Of the paths of all parts and of the addresses of all references together.
+/// The limit on the total size of all subschema paths and reference URIs.
 const PATH_BYTES_MAX: usize = 128 << 20;
 
-/// All parts of a schema; they mention each other by their places.
+/// All subschemas of a schema; they refer to each other by index.
 #[derive(Debug)]
 pub struct Model {
     pub nodes: Vec<Node>,
     pub root: usize,
 }
 
-/// What a part takes.
+/// What a subschema accepts.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Node {
     Anything,
@@ -39,11 +40,11 @@ pub enum Node {
     Values(Vec<Value>),
     Not(usize),
     Combined(Criterion, Vec<usize>),
-    /// What stands elsewhere.
+    /// A reference.
     Same(usize),
 }
 
-/// How many parts of a combination a value has to fit.
+/// How many subschemas of a combination a value must match.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Criterion {
     All,
@@ -51,7 +52,6 @@ pub enum Criterion {
     One,
 }
 
-/// Strings.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Text {
     pub length_max: Option<f64>,
@@ -59,7 +59,6 @@ pub struct Text {
     pub pattern: Option<String>,
 }
 
-/// Numbers.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Number {
     pub maximum: Option<f64>,
@@ -70,7 +69,7 @@ pub struct Number {
     pub is_whole: bool,
 }
 
-/// What goes beyond those that are named: properties, or items.
+/// The rule for additional properties or items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Beyond {
     #[default]
@@ -79,7 +78,6 @@ pub enum Beyond {
     Fitting(usize),
 }
 
-/// Objects.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Object {
     pub properties: BTreeMap<String, usize>,
@@ -91,12 +89,11 @@ pub struct Object {
     pub unevaluated: Beyond,
     pub count_max: Option<f64>,
     pub count_min: Option<f64>,
-    /// Properties that others need.
+    /// `dependentRequired`
     pub needed_names: Vec<(String, Vec<String>)>,
     pub needed_schemas: Vec<(String, usize)>,
 }
 
-/// Arrays.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Array {
     pub every: Option<usize>,
@@ -110,21 +107,21 @@ pub struct Array {
     pub is_unique: bool,
 }
 
-/// Where a reference leads: a document (0 is the schema itself) and the path in it.
+/// The target of a reference: a document (0 is the schema itself) and a JSON pointer.
 type Place = (usize, String);
 
 struct Loader<'a> {
     documents: Vec<(&'a str, &'a Value)>,
     nodes: Vec<Node>,
     depth: usize,
-    /// What references have led to.
+    /// The targets that have been loaded.
     known: HashMap<Place, usize>,
-    /// Once a reference needs them.
+    /// Built when a reference first needs it.
     names: Option<Names<'a>>,
     path_bytes: Budget,
 }
 
-/// Where the parts stand that have a name; of several with the same, the first.
+/// The locations of named subschemas; the first of several with the same name.
 #[derive(Default)]
 struct Names<'a> {
     /// Documents, by the names of references and by their `$id`.
@@ -136,7 +133,6 @@ struct Names<'a> {
 }
 
 impl Model {
-    /// Follows `document`.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
         let own = std::iter::once(("", &document.root));
         let others = document.references.iter().map(|(name, value)| (name.as_str(), value));
@@ -156,7 +152,7 @@ impl Model {
         Ok(model)
     }
 
-    /// Lets each reference lead to the end of its chain at once. One that leads to itself takes anything.
+    /// Points each reference directly at the end of its chain. A circular one accepts anything.
     fn shorten_references(&mut self) {
         let mut met_from = vec![usize::MAX; self.nodes.len()];
         for start in 0..self.nodes.len() {
@@ -175,7 +171,7 @@ impl Model {
         }
     }
 
-    /// The part, where a reference leads.
+    /// The subschema at `at`, following a reference.
     #[must_use]
     pub fn at(&self, at: usize) -> (usize, &Node) {
         match &self.nodes[at] {
@@ -259,7 +255,7 @@ impl Loader<'_> {
         listed.iter().enumerate().map(one).collect()
     }
 
-    /// What `type` says; without it, what the keywords are about.
+    /// The types that `type` lists; without it, those that the keywords imply.
     fn types(
         &mut self,
         object: &Map<String, Value>,
@@ -492,7 +488,7 @@ impl<'a> Names<'a> {
         Ok(())
     }
 
-    /// What `address` means in a document whose `$id` is `base`: a document, or a part with an address of its own.
+    /// Resolves `address` in a document whose `$id` is `base`, to a document or to a subschema with its own `$id`.
     fn place(&self, address: &str, base: &str) -> Option<Place> {
         let joined = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/{address}"));
         let forms = || std::iter::once(address).chain(joined.as_deref());

@@ -1,5 +1,5 @@
-//! JSON Schema, drafts 4 to 2020-12: which values a schema takes ([`load`]), whether one takes all that another took
-//! ([`compatibility`]), and whether a record fits ([`Validator`]).
+//! JSON Schema, drafts 4 to 2020-12: the model of a schema ([`load`]), [`compatibility`], and validation of records
+//! ([`Validator`]).
 
 mod compare;
 pub mod compatibility;
@@ -23,10 +23,7 @@ pub struct Document {
 }
 
 impl Document {
-    /// Reads `text`.
-    ///
-    /// # Errors
-    /// Where it is no schema of its draft, or mentions one that is not there.
+    /// If `is_new`, fails for a schema that is invalid in its draft or has an unresolved reference.
     pub fn parse(text: &str, references: &[(&str, &str)], is_new: bool) -> Result<Self, Invalid> {
         let root = crate::parse_json(text)?;
         if !root.is_object() && !root.is_boolean() {
@@ -49,18 +46,18 @@ impl Document {
         Ok(document)
     }
 
-    /// Whether the schema says of which draft it is; else it is of draft 7, as in other registries.
+    /// Whether the schema declares its draft. The default is draft 7, as in other registries.
     fn names_draft(&self) -> bool {
         self.root.get("$schema").is_some()
     }
 
-    /// The text that is kept: without white space.
+    /// The text that is stored, without white space.
     #[must_use]
     pub fn canonical(&self) -> String {
         self.root.to_string()
     }
 
-    /// The text in which the order of properties does not count.
+    /// The canonical text with sorted keys.
     #[must_use]
     pub fn normalized(&self) -> String {
         crate::sorted(&self.root).to_string()

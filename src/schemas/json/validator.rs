@@ -1,4 +1,4 @@
-//! Whether a record fits a JSON Schema.
+//! Validates records against a JSON Schema.
 
 use std::collections::HashSet;
 
@@ -10,35 +10,31 @@ use super::Document;
 use super::graph::Graph;
 use crate::{Invalid, MESSAGE_CHARACTERS_MAX, Unwritable};
 
-/// The address of a schema that has none.
+/// The base URI of a schema without `$id`.
 pub(super) const BASE: &str = "json-schema:///";
-/// So many schemas may be applied within each other to a record and its parts.
+/// The maximum nesting of schemas applied to a record and its members.
 const LEVELS_MAX: usize = 20_000;
-/// So many fit on the stack of any thread.
+/// This nesting fits on the stack of any thread.
 const SHALLOW_LEVELS_MAX: usize = 200;
-/// The place of a failure is looked for where that takes so many steps: these, ten for each value of the record, and at most those.
+/// The step limit for locating a failure: the first number plus ten per value of the record, and at most the second.
 const EXPLAINING_STEPS: (usize, usize) = (50_000, 1_000_000);
-/// So many schemas with `unevaluatedProperties` or `unevaluatedItems` beside a combination may be written within each other: each
+/// The maximum nesting of schemas that have `unevaluatedProperties` or `unevaluatedItems` beside a combination; each
 /// doubles the work.
 const UNEVALUATED_DEPTH_MAX: usize = 12;
-/// What one compiled pattern may take, and all together.
+/// The memory limits of one compiled pattern and of all together.
 const PATTERN_BYTES_MAX: usize = 10 << 20;
 const PATTERNS_BYTES_MAX: usize = 512 << 20;
 
-/// A schema, ready to check records.
 #[derive(Debug)]
 pub struct Validator {
     compiled: jsonschema::Validator,
     graph: Graph,
-    /// The most schemas that are applied within each other to one value.
+    /// The deepest nesting of schemas that apply to one value.
     chain: usize,
 }
 
 impl Validator {
-    /// Compiles `document`.
-    ///
-    /// # Errors
-    /// Where it mentions a schema that is not there, or is beyond a limit.
+    /// Fails for an unresolved reference or an exceeded limit.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
         let mut patterns = HashSet::new();
         for schema in
@@ -83,7 +79,6 @@ impl Validator {
         self.chain * depth(value) > SHALLOW_LEVELS_MAX
     }
 
-    /// Checks a record.
     pub fn check(&self, value: &Value) -> Result<(), Unwritable> {
         let depth = depth(value);
         if self.chain * depth > LEVELS_MAX {

@@ -1,6 +1,6 @@
 //! Files that a schema may import without a reference, beside `google/protobuf/`: Confluent's serializers register none of them.
 
-/// What each file declares. All are proto3, and their package is their folder.
+/// The declarations of each file. All are proto3, and their package is their directory.
 const FILES: &[(&str, &str)] = &[
     (
         "confluent/meta.proto",

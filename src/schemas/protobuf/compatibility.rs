@@ -1,4 +1,4 @@
-//! Whether records of one Protobuf file can be read by another one. Fields are known by their numbers; names do not count.
+//! Whether one Protobuf file can read records written with another. Fields are matched by number, not by name.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -8,12 +8,13 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
 use super::Document;
 use crate::difference::{Difference, Sides};
 
-/// So many differences are told.
+/// The maximum number of differences to report.
 const DIFFERENCES_MAX: usize = 100;
-/// Fields are followed into their messages up to a path of this length. Beyond it a message is compared later, under its own name.
+/// Fields are followed into their messages up to this path length. A deeper message is compared later, under its own
+/// name.
 const PATH_STEPS_MAX: usize = 200;
 
-/// What keeps `reader` from reading what `writer` wrote.
+/// Why `reader` cannot read data written with `writer`.
 #[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
     let files = |document: &Document| -> Vec<FileDescriptorProto> {
@@ -70,14 +71,14 @@ impl<'a> Types<'a> {
         }
     }
 
-    /// Whether the source writes the field's label: Confluent's registry compares only those.
+    /// Whether the source spells out the field's label. Confluent's registry compares only those.
     fn has_label(&self, field: &FieldDescriptorProto) -> bool {
         field.label() != Label::Optional
             || field.proto3_optional()
             || (!self.is_proto3 && field.oneof_index.is_none())
     }
 
-    /// The pair of key and value that a field consists of, where it is a map.
+    /// The entry message of a map field.
     fn entry(&self, field: &FieldDescriptorProto) -> Option<&'a DescriptorProto> {
         let message = self.messages.get(field.type_name()).copied()?;
         message.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry).then_some(message)
@@ -103,11 +104,11 @@ struct Check<'a> {
     /// Pairs of messages that have been compared, or are being.
     met: HashSet<(String, String)>,
     found: Vec<Difference>,
-    /// Pairs of types that lie too deep to be compared where they are met.
+    /// Pairs of types that were too deep to compare in place.
     deferred: Vec<(&'a str, &'a str)>,
 }
 
-/// Kinds of scalars; a value of one is read as any other of the same kind.
+/// Groups the scalar types that are wire compatible with each other.
 fn scalar(field: &FieldDescriptorProto) -> Option<u8> {
     Some(match field.r#type() {
         Type::Int32 | Type::Int64 | Type::Uint32 | Type::Uint64 | Type::Bool | Type::Enum => 0,
@@ -121,7 +122,7 @@ fn scalar(field: &FieldDescriptorProto) -> Option<u8> {
     })
 }
 
-/// The choice that a field is part of, by its name.
+/// The name of the oneof that a field belongs to.
 fn choice<'m>(message: &'m DescriptorProto, field: &FieldDescriptorProto) -> Option<&'m str> {
     let at = field.oneof_index.filter(|_| !field.proto3_optional())?;
     message.oneof_decl.get(usize::try_from(at).ok()?).map(prost_types::OneofDescriptorProto::name)
@@ -213,7 +214,7 @@ impl<'a> Check<'a> {
         let (before, after) = (by_number(one), by_number(other));
         self.choices(one, other, &before);
         let numbers: BTreeSet<i32> = before.keys().chain(after.keys()).copied().collect();
-        // A oneof that is gone as a whole was no more than its fields.
+        // Removing a whole oneof counts only as removing its fields.
         let remaining: HashSet<_> = other.field.iter().filter_map(|field| choice(other, field)).collect();
         let has_left = |field: &FieldDescriptorProto, now: Option<&FieldDescriptorProto>| {
             let is_in = now.and_then(|now| choice(other, now));
@@ -233,7 +234,7 @@ impl<'a> Check<'a> {
         self.messages(&one.nested_type, &other.nested_type, names);
     }
 
-    /// Fields may come into a oneof one at a time, and only into a new one.
+    /// Existing fields may move into a oneof only one at a time, and only into a new one.
     fn choices(
         &mut self,
         one: &DescriptorProto,
@@ -270,7 +271,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Fields that are no maps.
+    /// Compares fields that are not maps.
     fn single(&mut self, before: &'a FieldDescriptorProto, after: &'a FieldDescriptorProto) {
         let is_relabelled = before.label() != after.label()
             && !matches!(before.r#type(), Type::String | Type::Bytes)

@@ -1,4 +1,4 @@
-//! From the source of a file to its descriptor.
+//! Compiles a Protobuf file to its descriptor.
 
 use std::collections::HashMap;
 
@@ -15,8 +15,8 @@ use protox::file::{File, FileResolver, GoogleFileResolver};
 use super::{Document, built_in, limits, print};
 use crate::Invalid;
 
-/// Errors get their line and column while their number times the bytes of the source stays below this: protox reads the whole
-/// source for each.
+/// Errors get a line and column only while their number times the source size is below this, because protox scans the
+/// whole source for each.
 const LOCATING_WORK_MAX: usize = 100_000_000;
 /// The number of `FileDescriptorProto.source_code_info`.
 const SOURCE_CODE_INFO: u32 = 9;
@@ -78,7 +78,7 @@ fn without_source(file: &File) -> File {
     })
 }
 
-/// A descriptor's bytes without its places in a source that is not there.
+/// Removes `source_code_info` from an encoded descriptor, whose source is not available.
 fn without_locations(mut rest: &[u8]) -> Option<Vec<u8>> {
     let mut kept = Vec::with_capacity(rest.len());
     while !rest.is_empty() {
@@ -92,7 +92,7 @@ fn without_locations(mut rest: &[u8]) -> Option<Vec<u8>> {
     Some(kept)
 }
 
-/// Reads one file, whatever its own name is.
+/// Parses one file as `name`, whatever name it declares.
 fn file(name: &str, text: &str) -> Result<File, Invalid> {
     let file = unchecked_file(name, text)
         .and_then(|file| limits::check_file(file.file_descriptor_proto()).map(|()| file));
@@ -101,7 +101,7 @@ fn file(name: &str, text: &str) -> Result<File, Invalid> {
 
 fn unchecked_file(name: &str, text: &str) -> Result<File, String> {
     if let Some(mut bytes) = STANDARD.decode(text.trim()).ok().and_then(|bytes| without_locations(&bytes)) {
-        // Of two names the later one counts. Custom options would not outlast decoding and encoding.
+        // The later of two names wins. Decoding and encoding again would lose custom options.
         bytes.extend(
             FileDescriptorProto { name: Some(name.to_owned()), ..Default::default() }.encode_to_vec(),
         );
@@ -115,7 +115,7 @@ fn unchecked_file(name: &str, text: &str) -> Result<File, String> {
     File::from_source(name, text).map_err(|error| said(&error))
 }
 
-/// The error behind its file, line and column, which protox prints in this form alone.
+/// The error with its file, line and column, which protox prints only in its `Debug` form.
 fn said(error: &protox::Error) -> String {
     format!("{error:?}")
 }

@@ -1,5 +1,5 @@
-//! What a file may hold, checked before the libraries get it: they follow nested options without a limit, and some of their
-//! work grows with the square of a list.
+//! Limits that are checked before the Protobuf libraries see a file. They follow nested options without a limit, and
+//! some of their work is quadratic.
 
 use std::collections::HashSet;
 
@@ -8,9 +8,10 @@ use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, UninterpretedOption,
 };
 
-/// Brackets may be nested so deeply, in a file and in an option, where each part of its name counts too. protoc takes 32 messages.
+/// The maximum nesting of brackets in a file, and in an option, where each part of its name counts too. protoc accepts
+/// 32 nested messages.
 const DEPTH_MAX: usize = 64;
-/// Of a package, a message or an enum, with all that stands around it.
+/// For the fully qualified name of a package, message or enum.
 const NAME_BYTES_MAX: usize = 1_024;
 /// Fields, nested types, options and reserved ranges of one message, and the like of an enum.
 const MEMBERS_MAX: usize = 10_000;
@@ -32,7 +33,7 @@ pub(super) fn check_source(text: &str) -> Result<(), String> {
 
 /// Checks a file before its names and options are resolved.
 pub(super) fn check_file(file: &FileDescriptorProto) -> Result<(), String> {
-    // prost-reflect panics at any other, which only a descriptor can have.
+    // prost-reflect panics on any other syntax, which only a descriptor can have.
     if let Some(syntax) = file.syntax.as_deref().filter(|syntax| !["proto2", "proto3"].contains(syntax)) {
         return Err(format!("the syntax is {syntax:?}; klamm reads proto2 and proto3"));
     }
@@ -76,7 +77,7 @@ fn check_message(message: &DescriptorProto, scope: usize) -> Result<(), String> 
     let mut groups = HashSet::new();
     for field in &message.field {
         check_options(options!(field))?;
-        // Only a descriptor can say this; a group is printed in its field's place.
+        // Only a descriptor can express this; a group is printed in place of its field.
         if field.r#type == Some(Type::Group.into()) && !groups.insert(field.type_name().rsplit('.').next()) {
             return Err(format!("two fields of {} are the same group", message.name()));
         }
@@ -84,7 +85,7 @@ fn check_message(message: &DescriptorProto, scope: usize) -> Result<(), String> 
     check_members(&message.nested_type, &message.enum_type, &message.extension, scope)
 }
 
-/// Returns the length of the full name, with the dot behind it.
+/// Returns the length of the full name, including a trailing dot.
 fn check_name(scope: usize, name: &str) -> Result<usize, String> {
     if scope + name.len() > NAME_BYTES_MAX {
         let name = crate::beginning(name, 60);
@@ -109,7 +110,7 @@ fn check_options(options: &[UninterpretedOption]) -> Result<(), String> {
     }
 }
 
-/// How many brackets of any kind are open at the most; those in strings and comments do not count.
+/// The deepest nesting of brackets of any kind, outside strings and comments.
 fn depth(text: &str) -> usize {
     let (mut open, mut most) = (0_usize, 0);
     let mut rest = text.as_bytes();

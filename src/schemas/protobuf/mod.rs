@@ -1,5 +1,5 @@
-//! Protobuf: files of messages ([`compile`]), the one text that each has ([`print`]), which changes keep records readable
-//! ([`compatibility`]), and records in JSON ([`record`]).
+//! Protobuf schemas: compiling ([`compile`]), canonical text ([`print`]), [`compatibility`], and conversion of records
+//! to and from JSON ([`record`]).
 
 mod built_in;
 pub mod compatibility;
@@ -19,28 +19,25 @@ use crate::Invalid;
 /// A file, with all that it imports.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// As it is written: names of types and options are not resolved.
+    /// As written: type names and options are not resolved.
     written: FileDescriptorProto,
     file: FileDescriptor,
 }
 
 impl Document {
-    /// Reads `text`: a file's source, or its descriptor in base64, which some clients send. `references` are by the names under
-    /// which files import them.
-    ///
-    /// # Errors
-    /// Where the source is wrong, or imports what is not there.
+    /// `text` is a file's source, or its descriptor in base64, which some clients send. `references` are keyed by
+    /// import name.
     pub fn parse(text: &str, references: &[(&str, &str)]) -> Result<Self, Invalid> {
         compile::compile(text, references)
     }
 
-    /// The text that is kept.
+    /// The text that is stored.
     #[must_use]
     pub fn canonical(&self) -> String {
         print::text(&self.written, false)
     }
 
-    /// The text in which the order of fields, options and imports does not count.
+    /// The canonical text with sorted fields, options and imports.
     #[must_use]
     pub fn normalized(&self) -> String {
         print::text(&print::with_custom_options(&self.file), true)
@@ -67,7 +64,7 @@ impl Document {
     }
 }
 
-/// The file's descriptor with its custom options, for which `FileDescriptorProto` has no place.
+/// The file's descriptor including custom options, which `FileDescriptorProto` cannot hold.
 fn whole_descriptor(file: &FileDescriptor) -> Option<DynamicMessage> {
     let plain = file.file_descriptor_proto().descriptor();
     let extended = file.parent_pool().get_message_by_name(plain.full_name());

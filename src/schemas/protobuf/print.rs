@@ -1,5 +1,5 @@
-//! The one text of a Protobuf file: syntax, package, imports, options, messages, enums, extensions, services. The order of
-//! messages stays, since records name theirs by its place.
+//! The canonical text of a Protobuf file: syntax, package, imports, options, messages, enums, extensions, services.
+//! Messages keep their order, because records name theirs by index.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
@@ -13,7 +13,7 @@ use prost_types::{
     ServiceOptions, UninterpretedOption,
 };
 
-/// Prints `file`, with what has no order sorted where it `is_normal`.
+/// Prints `file`; if `is_normal`, sorts everything whose order has no meaning.
 pub(super) fn text(file: &FileDescriptorProto, is_normal: bool) -> String {
     let printer = Printer { is_normal, is_proto3: file.syntax() == "proto3" };
     let mut text = String::new();
@@ -75,7 +75,7 @@ struct Printer {
     is_proto3: bool,
 }
 
-/// Options as they come: not resolved where the source has been read, resolved in a descriptor.
+/// Options are unresolved if they come from source, and resolved in a descriptor.
 trait Options: ReflectMessage {
     fn uninterpreted(&self) -> &[UninterpretedOption];
 }
@@ -97,7 +97,7 @@ fn indented(text: &str) -> String {
 }
 
 impl Printer {
-    /// What stands together, after an empty line.
+    /// Appends a group of lines after an empty line.
     fn section(&self, text: &mut String, parts: impl Iterator<Item = String>) {
         let parts: String = parts.collect();
         if !parts.is_empty() {
@@ -106,7 +106,7 @@ impl Printer {
         }
     }
 
-    /// The same within braces, where the first section begins with the line's end.
+    /// Sections within braces.
     fn body(&self, head: &str, sections: &[Vec<String>]) -> String {
         let mut text = format!("{head} {{");
         for section in sections {
@@ -152,7 +152,7 @@ impl Printer {
         all
     }
 
-    /// Options that stand behind a field or a constant.
+    /// Options that follow a field or an enum constant.
     fn in_brackets(&self, mut options: Vec<String>) -> String {
         if self.is_normal {
             options.sort();
@@ -402,7 +402,7 @@ fn quoted(text: &str) -> String {
     quoted + "\""
 }
 
-/// The name that JSON has for a field unless the file says another one.
+/// A field's default JSON name.
 fn camel_case(name: &str) -> String {
     let mut is_next_large = false;
     let mut camel = String::with_capacity(name.len());

@@ -1,5 +1,5 @@
-//! Records of Protobuf in JSON. Names are in camel case as Protobuf's JSON has them, fields without a value are left out where the
-//! file tells their absence, and 64-bit numbers stay numbers, so that filters can compare them.
+//! Converts Protobuf records to and from JSON. Names are in camel case as in Protobuf's JSON mapping, unset fields are
+//! omitted if they track presence, and 64-bit integers stay numbers, so that filters can compare them.
 
 use prost::Message as _;
 use prost_reflect::{DynamicMessage, Kind, MessageDescriptor, ReflectMessage as _, SerializeOptions};
@@ -9,7 +9,8 @@ use super::Document;
 use crate::budget::{Budget, VALUE_BYTES};
 use crate::{Unreadable, Unwritable};
 
-/// Messages may be nested so deeply, those in a `google.protobuf.Any` included. Without an `Any` the decoder stops at 100 by itself.
+/// The maximum nesting of messages, including those in a `google.protobuf.Any`. Without an `Any`, the decoder itself
+/// stops at 100.
 const DEPTH_MAX: usize = 128;
 
 impl Document {
@@ -25,8 +26,8 @@ impl Document {
         Some(message)
     }
 
-    /// Which message the `data` behind a schema's id is, and its bytes. Confluent's serializers say so by indexes; Apicurio's by a
-    /// message of their own, behind its length, whose first field is the name.
+    /// Splits the `data` after a schema id into the message's indexes and its bytes. Confluent's serializers write
+    /// indexes; Apicurio's write a length-delimited message whose first field is the name.
     #[must_use]
     pub fn split_message<'a>(&self, data: &'a [u8]) -> Option<(Vec<usize>, &'a [u8])> {
         let mut rest = data;
@@ -35,7 +36,7 @@ impl Document {
         named.map(|indexes| (indexes, rest)).or_else(|| crate::prefix::split_indexes(data))
     }
 
-    /// The message of a name, with or without its package, and where it stands.
+    /// The indexes of the message with this name, with or without its package.
     #[must_use]
     pub fn named_message(&self, name: &str) -> Option<Vec<usize>> {
         fn search(
@@ -55,17 +56,17 @@ impl Document {
     }
 }
 
-/// The value that `bytes` hold.
 pub fn decode(message: MessageDescriptor, bytes: &[u8]) -> Result<Value, Unreadable> {
     let name = message.full_name().to_owned();
-    let wrong = |error: &dyn std::fmt::Display| Unreadable(format!("the data is no {name}: {error}"));
+    let wrong =
+        |error: &dyn std::fmt::Display| Unreadable(format!("the data is not a valid {name}: {error}"));
     let message = DynamicMessage::decode(message, bytes).map_err(|error| wrong(&error))?;
     measure(&message, 0, &mut Budget::of_record(bytes.len())).map_err(Unreadable)?;
     let options = SerializeOptions::new().skip_default_fields(false).stringify_64_bit_integers(false);
     message.serialize_with_options(serde_json::value::Serializer, &options).map_err(|error| wrong(&error))
 }
 
-/// Checks what the JSON of `message` would take: it has every field that is not set, and the content of each `Any`.
+/// Charges the size of the JSON of `message`, which includes unset fields and the content of each `Any`.
 fn measure(message: &DynamicMessage, depth: usize, budget: &mut Budget) -> Result<(), String> {
     if depth > DEPTH_MAX {
         return Err(format!("messages are nested deeper than the limit of {DEPTH_MAX} levels"));
@@ -91,7 +92,7 @@ fn measure(message: &DynamicMessage, depth: usize, budget: &mut Budget) -> Resul
     packed(message).map_or(Ok(()), |inner| measure(&inner, depth + 1, budget))
 }
 
-/// The content of a `google.protobuf.Any`. What is wrong with it is said when it is printed.
+/// The content of a `google.protobuf.Any`. Errors in it are reported when it is serialized.
 fn packed(message: &DynamicMessage) -> Option<DynamicMessage> {
     let descriptor = message.descriptor();
     if descriptor.full_name() != "google.protobuf.Any" {
@@ -102,7 +103,6 @@ fn packed(message: &DynamicMessage) -> Option<DynamicMessage> {
     DynamicMessage::decode(inner, any.value.as_slice()).ok()
 }
 
-/// The bytes of `value`.
 pub fn encode(message: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, Unwritable> {
     match DynamicMessage::deserialize(message.clone(), value) {
         Ok(message) => Ok(message.encode_to_vec()),
@@ -110,7 +110,7 @@ pub fn encode(message: &MessageDescriptor, value: &Value) -> Result<Vec<u8>, Unw
     }
 }
 
-/// The first field of `value` that does not fit, as jq names it. The library's errors name none, so each is tried alone.
+/// The first invalid field of `value`, in jq syntax. The library's errors name none, so each field is tried alone.
 fn misfit(message: &MessageDescriptor, value: &Value) -> Option<String> {
     let is_wrong = |name: &str, part: Value| {
         DynamicMessage::deserialize(message.clone(), &Value::from_iter([(name, part)])).is_err()

@@ -1,4 +1,5 @@
-//! What Apicurio's serializers and deserializers ask of its API, `/apis/registry/v3`, put as requests of Confluent's.
+//! The part of Apicurio's API (`/apis/registry/v3`) that its serializers and deserializers use, mapped onto
+//! Confluent's.
 //!
 //! ```text
 //! artifact A of the default group    subject A
@@ -20,7 +21,7 @@ struct Artifact<'a> {
 }
 
 impl Artifact<'_> {
-    /// What Apicurio says of a version, from what Confluent's API says.
+    /// Converts a version from Confluent's format to Apicurio's.
     fn version(&self, answer: &Value) -> Value {
         json!({
             "groupId": self.group, "artifactId": self.id, "version": answer["version"].to_string(),
@@ -33,18 +34,18 @@ fn subject_name(group: &str, id: &str) -> String {
     if group == DEFAULT_GROUP { id.to_owned() } else { format!("{group}:{id}") }
 }
 
-/// A version as Apicurio's clients name it; -1 where they name none.
+/// -1 if the client names no version.
 fn version_number(version: &Value) -> Result<i32, Refusal> {
     version.as_str().map_or(Ok(-1), super::read::version_number)
 }
 
-/// The references in an answer of Confluent's API.
+/// Converts the references in a response of Confluent's API.
 fn references(answer: &Value) -> Value {
     let one = |it: &Value| json!({ "groupId": DEFAULT_GROUP, "artifactId": it["subject"], "version": it["version"].to_string(), "name": it["name"] });
     answer["references"].as_array().into_iter().flatten().map(one).collect()
 }
 
-/// The body of a registration, from one that creates an artifact.
+/// Converts the body that creates an artifact to that of a registration.
 fn registration(creation: &Value) -> Result<Value, Refusal> {
     let (version, content) = (&creation["firstVersion"]["version"], &creation["firstVersion"]["content"]);
     let mut references = Vec::new();
@@ -64,7 +65,7 @@ fn registration(creation: &Value) -> Result<Value, Refusal> {
 }
 
 impl State {
-    /// The answer to a request for `path` below `/apis/registry/v3`.
+    /// Serves `path`, which is relative to `/apis/registry/v3`.
     pub(super) fn answer_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, Refusal> {
         let is_resolved = request.parameter("references").is_some_and(|how| how == "DEREFERENCE");
         let asked = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
@@ -103,7 +104,7 @@ impl State {
         Artifact { group, id, subject: self.meant(&subject_name(group, id), request) }
     }
 
-    /// `POST /groups/GROUP/artifacts`. A schema that the artifact has already makes no new version.
+    /// `POST /groups/GROUP/artifacts`. A schema that the artifact already has creates no new version.
     fn create_artifact(&self, group: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
         let creation = Value::from(request.object()?);
         let id =

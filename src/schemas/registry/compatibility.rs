@@ -1,4 +1,4 @@
-//! Whether a new schema gets along with the earlier ones of its subject, at the level that holds there.
+//! Checks a new schema against the earlier versions of its subject, at the subject's compatibility level.
 
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ const BACKWARD: Sides = Sides { reader: "new", writer: "old" };
 const FORWARD: Sides = Sides { reader: "old", writer: "new" };
 
 impl State {
-    /// What speaks against `new` after `earlier`, the newest first; nothing where all is well.
+    /// The incompatibilities of `new` with `earlier`, which lists the newest version first.
     pub(super) fn objections(
         &self,
         subject: &Subject,
@@ -29,7 +29,7 @@ impl State {
         if !conflicts.is_empty() || !level.reads && !level.is_read {
             return conflicts;
         }
-        // Only schemas of one group have to get along.
+        // Only schemas of the same compatibility group are compared.
         let group = |metadata: Option<&Value>| {
             let group = settings.compatibility_group()?;
             metadata?.get("properties")?.get(group).cloned()
@@ -85,7 +85,6 @@ impl State {
         let asked = Asked::read(request)?;
         let is_normal = request.is_set("normalize") || settings.is_normalizing();
         let (stored, parsed) = self.canonical(&subject, asked, is_normal, true)?;
-        // Versions that are named are all looked at, whatever the level says of older ones.
         let objections = self.objections(&subject, (&parsed, stored.metadata.as_ref()), &earlier, &settings);
         let mut answer = json!({ "is_compatible": objections.is_empty() });
         if request.is_set("verbose") {

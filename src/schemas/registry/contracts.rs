@@ -1,4 +1,4 @@
-//! What a schema's metadata and rules ask of the registry. The rules themselves are run by clients.
+//! Data contracts: the registry's checks of a schema's metadata and rule set. Clients run the rules themselves.
 
 use std::collections::HashSet;
 
@@ -24,7 +24,7 @@ pub(super) fn has_rule_type(rule_set: &Value, wanted: &str) -> bool {
     PHASES.iter().flat_map(|(phase, _)| rules(rule_set, phase)).any(|rule| rule["type"] == wanted)
 }
 
-/// Refuses rules that no client could run.
+/// Rejects rules that no client could run.
 pub(super) fn check_rules(rule_set: &Value) -> Result<(), Refusal> {
     for (phase, modes) in PHASES {
         let mut names = HashSet::new();
@@ -44,13 +44,13 @@ pub(super) fn check_rules(rule_set: &Value) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The names that metadata keeps from being used for fields.
+/// The field names that the metadata reserves.
 fn reserved(metadata: Option<&Value>) -> impl Iterator<Item = &str> {
     let list = metadata.and_then(|metadata| metadata["properties"]["confluent:reserved"].as_str());
     list.unwrap_or_default().split(',').map(str::trim).filter(|name| !name.is_empty())
 }
 
-/// What `validateFields` has against a schema with its metadata, after a version with the metadata `before`.
+/// The `validateFields` violations of a schema and its metadata. `before` is the previous version's metadata.
 pub(super) fn conflicts(new: &Parsed, metadata: Option<&Value>, before: Option<&Value>) -> Vec<String> {
     let kept: HashSet<_> = reserved(metadata.or(before)).collect();
     let freed = reserved(before).filter(|name| !kept.contains(name));

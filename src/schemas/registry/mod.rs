@@ -1,8 +1,8 @@
-//! The registry of schemas, without its sockets and its log: [`State`] is what the records of `_schemas` come to, and
-//! [`State::answer`] decides about a request of the HTTP API: what to say, and which records to write before.
+//! The logic of the schema registry, without I/O. [`State`] is built from the records of `_schemas`, and
+//! [`State::answer`] decides an HTTP request: the response, and the records to write first.
 //!
-//! The API, the error codes and the records are those of Confluent's registry, so that its clients work, and a topic of either
-//! can be served by the other.
+//! The API, the error codes and the records are those of Confluent's registry, so its clients work, and either can
+//! serve the other's topic.
 
 mod apicurio;
 mod compatibility;

@@ -1,16 +1,16 @@
-//! Names of subjects. One that begins with `:.CONTEXT:` is in that context; ids count for each context by themselves.
+//! Subject names. A name that begins with `:.CONTEXT:` belongs to that context; each context has its own ids.
 
 use super::Refusal;
 
-/// What stands for all contexts.
+/// Matches any context.
 const WILDCARD: &str = ":*:";
 
 /// A subject's name, with its context.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Subject {
-    /// As it stands in records: the default context is left out.
+    /// As in records: the default context is omitted.
     full: String,
-    /// How long the context is in it.
+    /// The length of the context prefix.
     context: usize,
 }
 
@@ -39,10 +39,7 @@ impl Subject {
         if name.starts_with(":.") || name.starts_with(WILDCARD) { subject } else { subject.within(context) }
     }
 
-    /// A name under which schemas can be registered.
-    ///
-    /// # Errors
-    /// Where it has characters that nobody sees, or is one that the registry keeps for itself.
+    /// Rejects control characters and reserved names.
     pub fn valid(name: &str) -> Result<Self, Refusal> {
         let subject = Self::new(name);
         if name.chars().any(char::is_control) || subject.short() == "__GLOBAL" {
@@ -54,7 +51,7 @@ impl Subject {
         Ok(subject)
     }
 
-    /// As it stands in records.
+    /// As in records.
     #[must_use]
     pub fn full(&self) -> &str {
         &self.full
@@ -79,7 +76,7 @@ impl Subject {
     }
 }
 
-/// Whether a subject's name has this beginning; `:*:` before it stands for any context.
+/// A prefix that begins with `:*:` matches in any context.
 pub(super) fn has_prefix(subject: &str, prefix: &str) -> bool {
     match prefix.strip_prefix(WILDCARD) {
         Some(prefix) => Subject::new(subject).short().starts_with(prefix),

@@ -1,4 +1,4 @@
-//! Requests that only read.
+//! Read-only requests.
 
 use std::collections::HashMap;
 
@@ -21,7 +21,6 @@ pub(super) fn version_number(text: &str) -> Result<i32, Refusal> {
     }
 }
 
-/// A version with all that is known of it.
 pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
     let mut object = Map::new();
     let guid = guid_text(version.schema.guid);
@@ -65,7 +64,7 @@ impl State {
             .page(all.filter(|(_, it)| !only_deleted || it.is_deleted).map(|(number, _)| json!(number))))
     }
 
-    /// A version, in any context where the name has none.
+    /// Finds a version; an unqualified subject is looked up in all contexts.
     pub(super) fn find_version(
         &self,
         subject: &str,
@@ -169,7 +168,7 @@ impl State {
         Ok(formatted.unwrap_or_else(|| schema.text.clone()).into())
     }
 
-    /// The schema with an id, where a subject says in which context; else in the default one first.
+    /// Finds a schema in the context of the `subject` parameter; without one, in the default context first.
     fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &Known), Refusal> {
         let missing = || Refusal::new(40403, format!("Schema {id} not found"));
         let number: i32 = id.parse().map_err(|_| Refusal::new(404, "HTTP 404 Not Found"))?;

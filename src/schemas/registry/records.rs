@@ -1,4 +1,4 @@
-//! The records of `_schemas`. Keys are written as Confluent's registry writes them, byte for byte: compaction goes by them.
+//! The records of `_schemas`. Keys match those of Confluent's registry byte for byte, because compaction compares them.
 //!
 //! ```text
 //! {"keytype":"SCHEMA","subject":S,"version":N,"magic":1}     {"subject","version","id","schema","schemaType",…,"deleted"}
@@ -22,7 +22,6 @@ use super::{Reference, Stored, Subject};
 use crate::Kind;
 use crate::prefix::guid_of_text;
 
-/// A record's key.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Key {
     Schema { subject: String, version: i32 },
@@ -34,14 +33,13 @@ pub enum Key {
     Noop,
 }
 
-/// A key with its value; none removes what the key had.
+/// A record without a value is a tombstone.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     pub key: Key,
     pub value: Option<Value>,
 }
 
-/// What keys of any type may have.
 #[derive(Deserialize)]
 struct KeyFields<'a> {
     #[serde(borrow)]
@@ -51,7 +49,7 @@ struct KeyFields<'a> {
     context: Option<String>,
 }
 
-/// The value of a SCHEMA record. A start reads all of them, and so makes no tree of JSON of each.
+/// The value of a SCHEMA record. Startup reads all of them, so no JSON tree is built.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct SchemaValue {
@@ -67,7 +65,7 @@ pub(super) struct SchemaValue {
 }
 
 impl SchemaValue {
-    /// The GUID that the record's writer has given the schema: headers of records name it so.
+    /// The GUID that the record's writer assigned, by which record headers name the schema.
     pub(super) fn guid(&self) -> Option<Uuid> {
         let of_md5 = || Some(Uuid(STANDARD.decode(self.md5.as_ref()?).ok()?.try_into().ok()?));
         self.guid.as_deref().and_then(guid_of_text).or_else(of_md5)
@@ -86,7 +84,6 @@ impl SchemaValue {
 }
 
 impl Key {
-    /// The bytes of the key.
     #[must_use]
     pub fn bytes(&self) -> Vec<u8> {
         let of =
@@ -107,7 +104,7 @@ impl Key {
         key.to_string().into_bytes()
     }
 
-    /// Reads a key; `None` for one of a later release.
+    /// `None` for an unknown key type.
     #[must_use]
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let KeyFields { keytype, subject, version, context } = serde_json::from_slice(bytes).ok()?;

@@ -1,8 +1,7 @@
-//! What the registry says no with: a code whose first three digits are the status of HTTP.
+//! Errors of the registry's API. The first three digits of a code are the HTTP status.
 
 use serde_json::{Value, json};
 
-/// A request that is not fulfilled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusal {
     pub code: u32,
@@ -10,26 +9,23 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// A refusal with a code of the API.
     #[must_use]
     pub fn new(code: u32, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// The status of HTTP.
     #[must_use]
     pub fn status(&self) -> u16 {
         let status = if self.code >= 10_000 { self.code / 100 } else { self.code };
         u16::try_from(status).unwrap_or(500)
     }
 
-    /// What clients read.
     #[must_use]
     pub fn body(&self) -> Value {
         json!({ "error_code": self.code, "message": self.message })
     }
 
-    /// The same for clients of Apicurio's API, which read the fields of RFC 9457.
+    /// The body for Apicurio's clients, which read the fields of RFC 9457.
     #[must_use]
     pub fn problem(&self) -> Value {
         let mut body = self.body();

@@ -1,4 +1,4 @@
-//! New schemas, and whether a schema is known already.
+//! Registration and lookup of schemas.
 
 use klamm_types::Uuid;
 use serde_json::{Map, Value, json};
@@ -14,7 +14,7 @@ use crate::prefix::guid_text;
 /// A schema as a client sends it.
 pub(super) struct Asked {
     schema: Stored,
-    /// Where another registry has given it one.
+    /// Set when a schema is imported from another registry.
     id: Option<i32>,
     version: Option<i32>,
 }
@@ -62,7 +62,7 @@ impl Asked {
 }
 
 impl State {
-    /// The schema in the words in which it is kept.
+    /// The schema in the form in which it is stored.
     pub(super) fn canonical(
         &self,
         subject: &Subject,
@@ -180,7 +180,7 @@ impl State {
                 format!("Version {number} of subject {name} has id {}, not {id}; delete it first", other.id);
             return Err(Refusal::new(42207, what));
         }
-        // An id keeps the words in which it was first written.
+        // An id keeps the text with which it was first registered.
         let kept = self.schema(subject.context(), id).filter(|_| known.is_some());
         let (schema, guid) = kept.map_or((&schema, schema.guid()), |kept| (kept, kept.guid));
         Ok(Decision {
@@ -189,7 +189,7 @@ impl State {
         })
     }
 
-    /// An id means one schema for ever.
+    /// An id can never be reassigned to another schema.
     fn check_id(&self, subject: &Subject, id: i32, schema: &Stored) -> Result<i32, Refusal> {
         match self.schema(subject.context(), id) {
             Some(other) if other.text != schema.text => {
@@ -215,7 +215,7 @@ impl State {
         schema.add_to(&mut value);
         value.insert("deleted".into(), json!(false));
         records.push(Record { key: key(number), value: Some(value.into()) });
-        // The id is in use again: the deleted versions that kept it readable can go.
+        // The id is in use again, so the deleted versions that kept it readable can be removed.
         let deleted = self.versions(subject, true).filter(|(at, version)| version.is_deleted && *at < number);
         let same = deleted.filter(|(_, version)| version.id == id);
         records.extend(same.map(|(at, _)| Record { key: key(at), value: None }));
@@ -232,7 +232,7 @@ fn answer(version: i32, id: i32, guid: Uuid) -> Value {
     json!({ "id": id, "version": version, "guid": guid_text(guid) })
 }
 
-/// What a request leaves out is that of the version before; settings have defaults, and what wins over all.
+/// Fills in what a request omits from the previous version, and applies the configured defaults and overrides.
 fn complete(schema: &mut Stored, before: Option<&Version>, settings: &Settings) {
     if schema.text.trim().is_empty()
         && let Some(before) = before
@@ -249,7 +249,8 @@ fn complete(schema: &mut Stored, before: Option<&Version>, settings: &Settings) 
     schema.rule_set = merged(parts, &["name"]);
 }
 
-/// Several objects in one: later ones win. Lists are joined; of things with the same `identity` the later one stays.
+/// Merges objects; later ones win. Lists are concatenated, and of items with the same `identity` the later one is
+/// retained.
 fn merged(parts: [Option<&Value>; 3], identity: &[&str]) -> Option<Value> {
     let mut all: Option<Value> = None;
     for part in parts.into_iter().flatten() {

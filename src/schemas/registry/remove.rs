@@ -42,7 +42,7 @@ impl State {
         }
     }
 
-    /// What a subject has said for itself goes with its last version.
+    /// A subject's own configuration and mode are deleted with its last version.
     fn settings_removed(&self, subject: &Subject) -> Vec<Record> {
         let scope = Some(subject.full().to_owned());
         let mut records = Vec::new();

@@ -1,11 +1,10 @@
-//! The HTTP API: which request means what.
+//! Parses and routes the requests of the HTTP API.
 
 use serde_json::{Map, Value, json};
 
 use super::{Record, Refusal, State, Subject};
 use crate::{Kind, percent};
 
-/// What a request does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
     Get,
@@ -18,30 +17,27 @@ impl Method {
     const ALL: [(&str, Self); 4] =
         [("GET", Self::Get), ("POST", Self::Post), ("PUT", Self::Put), ("DELETE", Self::Delete)];
 
-    /// The method of a name of HTTP's.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         Self::ALL.iter().find(|(known, _)| *known == name).map(|(_, method)| *method)
     }
 
-    /// Its name.
     #[must_use]
     pub fn name(self) -> &'static str {
         Self::ALL.iter().find(|(_, method)| *method == self).map_or("", |(name, _)| name)
     }
 }
 
-/// A request as it came.
 #[derive(Debug, Clone, Copy)]
 pub struct Request<'a> {
     pub method: Method,
-    /// Still coded, as names may have a `/`.
+    /// Still percent-encoded, because names may contain `/`.
     pub path: &'a str,
     pub query: &'a str,
     pub body: &'a [u8],
 }
 
-/// What a request comes to: the records have to be in the log before anybody hears the answer.
+/// The outcome of a request. The records must be in the log before the response is sent.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Decision {
     pub records: Vec<Record>,
@@ -87,8 +83,8 @@ impl Request<'_> {
         }
     }
 
-    /// The context that the path begins with, as in `/contexts/.NAME/subjects`, and the rest of the path. Clients that know no
-    /// contexts get one so, as a part of their registry's URL.
+    /// Splits a leading context off the path, as in `/contexts/.NAME/subjects`. Clients that do not support contexts
+    /// get one this way, as part of the registry's URL.
     fn split_context(&self) -> (Option<Subject>, &str) {
         let path = self.path.trim_matches('/');
         let Some((name, rest)) = path.strip_prefix("contexts/").and_then(|rest| rest.split_once('/')) else {
@@ -103,7 +99,7 @@ impl Request<'_> {
         Subject::seen_from(self.split_context().0.as_ref().map_or("", Subject::context), name)
     }
 
-    /// How the subjects of a list begin.
+    /// The prefix that listed subjects must have.
     pub(super) fn subject_prefix(&self) -> String {
         match (self.split_context().0, self.parameter("subjectPrefix")) {
             (None, prefix) => prefix.unwrap_or_else(|| ":*:".into()),
@@ -111,7 +107,7 @@ impl Request<'_> {
         }
     }
 
-    /// The parts of the path behind its context, decoded.
+    /// The decoded path segments after the context.
     fn steps(&self) -> Result<Vec<String>, Refusal> {
         let step = |step: &str| {
             String::from_utf8(percent::decode(step))
@@ -120,7 +116,7 @@ impl Request<'_> {
         self.split_context().1.split('/').map(step).collect()
     }
 
-    /// Whether the request may change something: then it is for the one that writes.
+    /// Whether the request may change something, and must therefore go to the leader.
     #[must_use]
     pub fn is_writing(&self) -> bool {
         if self.method != Method::Post {
@@ -131,7 +127,7 @@ impl Request<'_> {
         matches!(steps[..], ["subjects", _, "versions"] | ["apis", "registry", _, "groups", ..])
     }
 
-    /// Whether the answer may need schemas to be parsed, which takes time and stack.
+    /// Whether the request may need to parse schemas, which takes time and stack.
     #[must_use]
     pub fn is_parsing(&self) -> bool {
         self.method != Method::Get
@@ -140,7 +136,7 @@ impl Request<'_> {
 }
 
 impl State {
-    /// What the request comes to, as things are.
+    /// Decides a request against this state, without changing it.
     pub fn answer(&self, request: &Request<'_>) -> Result<Decision, Refusal> {
         let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
@@ -168,19 +164,19 @@ impl State {
         }
     }
 
-    /// The subject that a request means by `name`: in its context, and not an alias.
+    /// Resolves `name` in the request's context, and follows an alias.
     pub(super) fn meant(&self, name: &str, request: &Request<'_>) -> Subject {
         let subject = request.subject(name);
         self.alias_of(&subject).unwrap_or(subject)
     }
 
-    /// The steps of the request's path, with the full name of the subject that is meant.
+    /// The path segments, with the subject resolved.
     fn path(&self, request: &Request<'_>) -> Result<Vec<String>, Refusal> {
         let mut steps = request.steps()?;
         let (at, subject) = match steps.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             ["subjects", name, ..] => (1, self.meant(name, request)),
             ["compatibility", "subjects", name, ..] => (2, self.meant(name, request)),
-            // An alias has settings of its own: they say what it stands for.
+            // An alias has its own configuration, which names its target.
             ["config" | "mode", name] => (1, request.subject(name)),
             ["config" | "mode"] => (1, request.subject("")),
             _ => return Ok(steps),

@@ -1,22 +1,21 @@
-//! Settings and modes: of a subject, else of its context, else of all.
+//! Configuration and modes. A subject inherits them from its context, and that from the global ones.
 
 use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
 use super::{Key, Record, Refusal, State, Subject};
 
-/// Which schemas a new one must get along with, and how.
+/// A compatibility level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Level {
-    /// It reads what the others wrote.
+    /// Backward: the new schema can read old data.
     pub reads: bool,
-    /// The others read what it writes.
+    /// Forward: old schemas can read new data.
     pub is_read: bool,
-    /// All earlier versions, not the last one alone.
+    /// Applies to all earlier versions, not only the latest.
     pub is_transitive: bool,
 }
 
-/// The names of the levels.
 const LEVELS: [(&str, Level); 7] = {
     const fn level(reads: bool, is_read: bool, is_transitive: bool) -> Level {
         Level { reads, is_read, is_transitive }
@@ -32,11 +31,10 @@ const LEVELS: [(&str, Level); 7] = {
     ]
 };
 
-/// The level where nothing says another one.
 const DEFAULT_LEVEL: &str = "BACKWARD";
 
 impl Level {
-    /// The level of a name, in any case.
+    /// Case-insensitive.
     #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         LEVELS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, level)| *level)
@@ -48,16 +46,15 @@ impl Level {
     }
 }
 
-/// What may be done with subjects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     ReadWrite,
     ReadOnly,
-    /// Whatever subjects say for themselves.
+    /// Overrides the modes of subjects.
     ReadOnlyOverride,
     /// Schemas come with their ids, from another registry.
     Import,
-    /// As `Import`; who asks for what is missing is sent on by clients.
+    /// Like `Import`; clients forward requests for missing schemas.
     Forward,
 }
 
@@ -87,7 +84,7 @@ impl Mode {
     }
 }
 
-/// The settings that somebody has made, by their names in the API.
+/// Explicit settings, by their names in the API.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Settings(Map<String, Value>);
 
@@ -127,14 +124,13 @@ impl Settings {
         self.0.get(key)
     }
 
-    /// These, and for what they leave open those of `wider`.
+    /// These settings, with `wider` as defaults.
     fn over(&self, wider: &Self) -> Self {
         let mut all = wider.0.clone();
         all.extend(self.0.iter().map(|(key, value)| (key.clone(), value.clone())));
         Self(all)
     }
 
-    /// As the API answers: the level by its name there.
     fn answer(&self) -> Value {
         self.0.clone().into()
     }
@@ -146,7 +142,7 @@ impl State {
         [None, context.map(str::to_owned), Some(subject.full().to_owned())]
     }
 
-    /// What holds for a subject.
+    /// The effective settings of a subject.
     pub(super) fn settings_of(&self, subject: &Subject) -> Settings {
         let default =
             Settings([("compatibilityLevel".to_owned(), json!(DEFAULT_LEVEL))].into_iter().collect());
@@ -154,7 +150,7 @@ impl State {
         said.fold(default, |wider, settings| settings.over(&wider))
     }
 
-    /// The subject that `subject` is another name of.
+    /// The target of `subject`, if it is an alias.
     pub(super) fn alias_of(&self, subject: &Subject) -> Option<Subject> {
         let alias = self.settings.get(&Some(subject.full().to_owned()))?.text("alias")?;
         (!alias.is_empty() && !subject.short().is_empty())
@@ -216,7 +212,7 @@ impl State {
             .try_for_each(super::contracts::check_rules)?;
         let mut asked = Map::new();
         for (key, value) in body.iter().filter(|(_, value)| !value.is_null()) {
-            // Requests name the level otherwise than records.
+            // Requests and records use different names for the level.
             let key = if key == "compatibility" { "compatibilityLevel" } else { key };
             if key == "compatibilityLevel" && value.as_str().and_then(Level::of_name).is_none() {
                 let names: Vec<_> = Level::names().collect();

@@ -1,4 +1,4 @@
-//! What the registry knows as of one offset of `_schemas`.
+//! The registry's state as of one offset of `_schemas`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
@@ -14,13 +14,13 @@ use super::{Refusal, Subject};
 use crate::parsed::{Parsed, Referenced};
 use crate::{Invalid, Kind, REFERENCES_MAX};
 
-/// A chain of references may be so long.
+/// The maximum length of a chain of references.
 const CHAIN_MAX: usize = 50;
 
 /// A schema that another one mentions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reference {
-    /// How it is mentioned.
+    /// The name under which the schema refers to it.
     pub name: String,
     pub subject: String,
     pub version: i32,
@@ -38,7 +38,7 @@ impl Reference {
     }
 }
 
-/// A schema as it is kept: once, however many subjects have it.
+/// A stored schema. Subjects with the same schema share it.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Stored {
     pub kind: Kind,
@@ -49,7 +49,7 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// What tells it from all others, in any registry.
+    /// Identifies the schema in any registry.
     #[must_use]
     pub fn guid(&self) -> Uuid {
         let mut hash = Md5::new();
@@ -65,7 +65,7 @@ impl Stored {
         Uuid(hash.finalize().into())
     }
 
-    /// What answers and records have of it. Avro is not named: it was there before the others.
+    /// Adds its fields to a response or record. Avro is the default type, and is omitted.
     pub(super) fn add_to(&self, object: &mut Map<String, Value>) {
         if self.kind != Kind::Avro {
             object.insert("schemaType".into(), json!(self.kind.name()));
@@ -82,13 +82,14 @@ impl Stored {
     }
 }
 
-/// A schema of the state, with what has been found out about it.
+/// A stored schema with its GUIDs.
 #[derive(Debug)]
 pub(super) struct Kept {
     stored: Stored,
-    /// The one that clients know; Confluent's registry hashes metadata otherwise than [`Stored::guid`].
+    /// The GUID that clients know. Confluent's registry hashes metadata differently from [`Stored::guid`].
     pub(super) guid: Uuid,
-    /// [`Stored::guid`] of its canonical text, once somebody has needed it: another registry may have printed it otherwise.
+    /// [`Stored::guid`] of the canonical text, computed on demand; another registry may have printed the text
+    /// differently.
     pub(super) canonical_guid: OnceLock<Option<Uuid>>,
 }
 
@@ -113,7 +114,7 @@ pub(super) struct Version {
 pub(super) struct Ids {
     pub(super) by_id: BTreeMap<i32, Known>,
     pub(super) by_guid: HashMap<Uuid, i32>,
-    /// The highest that was ever given.
+    /// The highest id ever assigned.
     pub(super) last: i32,
 }
 
@@ -125,13 +126,12 @@ pub(super) struct Known {
     pub(super) versions: Vec<(String, i32)>,
 }
 
-/// What the registry knows.
 #[derive(Debug, Clone, Default)]
 pub struct State {
     pub(super) subjects: BTreeMap<String, BTreeMap<i32, Version>>,
     /// By context, as [`Subject::context`] has it.
     pub(super) ids: BTreeMap<String, Ids>,
-    /// Without a subject: for all.
+    /// `None` is the global configuration.
     pub(super) settings: BTreeMap<Option<String>, Settings>,
     pub(super) modes: BTreeMap<Option<String>, Mode>,
     /// Contexts besides the default one, as `.NAME`.
@@ -139,7 +139,7 @@ pub struct State {
 }
 
 impl State {
-    /// Takes in a record, in the order of the log. It passes over what it does not know.
+    /// Applies the next record of the log. Unknown and malformed records are skipped.
     pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
         match (Key::read(key), value.filter(|value| !value.is_empty())) {
             (None, _) => {}
@@ -152,7 +152,7 @@ impl State {
         }
     }
 
-    /// Takes in any record but a schema.
+    /// Applies any record except a schema with a value.
     fn change(&mut self, key: &Key, value: Option<&Value>) {
         match key {
             Key::Schema { subject, version } => self.remove(subject, *version),
@@ -220,7 +220,7 @@ impl State {
         }
     }
 
-    /// Before schemas are imported, ids that only deleted versions have become free.
+    /// Frees the ids that only deleted versions have, before an import.
     fn forget_deleted(&mut self, subject: &str) {
         let deleted = self.subjects.iter().filter(|(name, _)| is_cleared_by(name, subject)).flat_map(
             |(name, versions)| {
@@ -247,7 +247,7 @@ impl State {
             .map(|(at, version)| (*at, version))
     }
 
-    /// The subject that a reference of a schema in `context` means: the one of that context, where it has one.
+    /// Resolves a reference of a schema in `context`, preferring a subject of that context.
     pub(super) fn referred(&self, context: &str, reference: &Reference) -> Subject {
         let near = Subject::seen_from(context, &reference.subject);
         if self.subjects.contains_key(near.full()) { near } else { Subject::new(&reference.subject) }
@@ -260,10 +260,7 @@ impl State {
         self.subjects.get(subject.full())?.get(&number)
     }
 
-    /// Reads a schema of `context` with all that it refers to.
-    ///
-    /// # Errors
-    /// What is wrong with it, or which reference leads nowhere.
+    /// Parses a schema of `context` with all its references.
     pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
         let mut needed = Needed { state: self, found: Vec::new(), around: Vec::new() };
         needed.collect(context, &schema.references)?;
@@ -277,19 +274,19 @@ impl State {
         self.ids.get(context)?.by_id.get(&id).map(|known| &known.schema)
     }
 
-    /// Whether any record of the log says something.
+    /// Whether there are no subjects, settings or modes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.subjects.is_empty() && self.settings.is_empty() && self.modes.is_empty()
     }
 }
 
-/// References, each after those that it needs.
+/// Collects references in dependency order.
 struct Needed<'a> {
     state: &'a State,
-    /// Under the name by which the first one mentions it; all use the same for a file.
+    /// Each under the name of its first use; all schemas use the same name for a file.
     found: Vec<(String, Arc<Kept>)>,
-    /// Those that are being followed.
+    /// The chain that is being followed.
     around: Vec<Arc<Kept>>,
 }
 

@@ -1,11 +1,10 @@
-//! One connection to one broker: requests pipeline, answers come back in the order of the requests.
+//! A connection to one broker. Requests are pipelined, and responses arrive in request order.
 //!
-//! Where the options have a login, it comes before everything but ApiVersions, and again whenever the other end wants it.
+//! With SASL, authentication follows ApiVersions, and is repeated before the session expires.
 //!
-//! Two tasks own the socket's halves. A request is encoded and queued by the caller, so that the order of
-//! [`Connection::start`] calls is the order on the wire; its bytes belong to the queue until they are written.
-//! Anything odd (a frame too large, an answer out of order, a deadline passed) breaks the connection as a
-//! whole: every unanswered request then fails with the same reason, and none is answered twice.
+//! Two tasks own the halves of the socket. The caller encodes and queues a request, so the order of
+//! [`Connection::start`] calls is the order on the wire. Any fault (an oversized frame, a response out of order, a
+//! timeout) breaks the whole connection: every in-flight request fails with the same reason, and none completes twice.
 
 use std::collections::VecDeque;
 use std::io;
@@ -32,13 +31,12 @@ use super::options::ConnectionOptions;
 use super::stream::{self, Dial, Dialed, ReadHalf, Target, Way, WriteHalf};
 use super::versions::ApiVersions;
 
-/// After so long at most, the next address of a name is tried beside the one that is silent.
+/// After at most this time, the next address of a host is tried in parallel.
 const PATIENCE_MAX: Duration = Duration::from_secs(1);
 
-/// How a TLS listener begins to complain about what is no TLS, where a size is expected.
+/// The first bytes of a TLS alert, which arrive in place of a frame size if the listener uses TLS.
 const TLS_ALERT: i32 = 0x1503;
 
-/// What stands before each frame.
 const SIZE_BYTES: usize = 4;
 
 type Answer = Result<Bytes, ConnectionError>;
@@ -50,7 +48,6 @@ pub struct Connection {
     shared: Arc<Shared>,
 }
 
-/// See [`Connection::downgrade`].
 pub(super) struct WeakConnection(std::sync::Weak<Shared>);
 
 impl WeakConnection {
@@ -66,23 +63,23 @@ struct Shared {
     versions: OnceLock<ApiVersions>,
     queue: Mutex<Queue>,
     tasks: OnceLock<[AbortHandle; 2]>,
-    /// Logs in again in time, or closes the connection to a directory's broker that does not answer.
+    /// Reauthenticates in time, or closes the connection to an unresponsive embedded broker.
     keeper: OnceLock<AbortHandle>,
 }
 
-/// What is on its way. One lock, so that the order of answers is the order of writes.
+/// In-flight requests. One lock keeps the order of writes and of expected responses the same.
 struct Queue {
     outgoing: Option<mpsc::UnboundedSender<Outgoing>>,
     waiting: VecDeque<Waiting>,
     next_correlation_id: i32,
     broken: Option<ConnectionError>,
-    /// What was asked while the connection logs in again: nothing else may be sent meanwhile.
+    /// Requests that are held back during reauthentication.
     held: Option<Vec<(Outgoing, Option<Waiting>)>>,
 }
 
 struct Outgoing {
     pieces: Vec<EncodedPiece>,
-    /// Told once the system has taken the last byte.
+    /// Notified when the last byte has been written.
     written: Option<oneshot::Sender<()>>,
 }
 
@@ -92,18 +89,13 @@ struct Waiting {
 }
 
 impl Connection {
-    /// Connects to `address` and asks for the other end's ApiVersions, all within
-    /// [`ConnectionOptions::connect_timeout`].
-    ///
-    /// # Errors
-    /// [`ConnectionError::Connect`], or why what answers there is no broker.
+    /// Connects and negotiates API versions, within [`ConnectionOptions::connect_timeout`].
     pub async fn connect(address: &Address, options: &ConnectionOptions) -> Result<Self, ConnectionError> {
         let deadline = options.clock.elapsed() + options.connect_timeout;
         Self::connect_until(&Target::Address(address), options, deadline).await
     }
 
-    /// As [`Connection::connect`], to whatever `target` is. An address has until `deadline` on the options' clock; a
-    /// [`Dial`] decides by itself how long it waits.
+    /// Like [`Connection::connect`]. `deadline` applies to an address; a [`Dial`] has its own timeout.
     pub fn connect_until<'a>(
         target: &'a Target<'a>,
         options: &'a ConnectionOptions,
@@ -137,13 +129,13 @@ impl Connection {
         Self::open(peer.into(), stream::split_unix(stream), options).await
     }
 
-    /// Connects to the broker of a log directory, which asks for no login.
+    /// Connects to an embedded broker, which requires no authentication.
     async fn dial(
         peer: Arc<str>,
         dial: &dyn Dial,
         options: &ConnectionOptions,
     ) -> Result<Self, ConnectionError> {
-        const UNRESPONSIVE: &str = "it does not answer";
+        const UNRESPONSIVE: &str = "it does not respond";
         let dialed =
             dial.dial().await.map_err(|error| ConnectionError::Directory { why: error.to_string().into() });
         let Dialed { stream, mut unresponsive } = dialed?;
@@ -162,8 +154,8 @@ impl Connection {
         Ok(connection)
     }
 
-    /// The first connection that comes about. Who refuses, and who says nothing for a while, has the next way tried as
-    /// well: behind one of a name's addresses a machine may be gone, or a broker hang.
+    /// Returns the first connection that succeeds. The next address is tried if one refuses or stays silent for a
+    /// while.
     async fn connect_by_any(
         peer: &Arc<str>,
         ways: Vec<Way>,
@@ -190,10 +182,10 @@ impl Connection {
             tokio::select! {
                 attempt = attempts.join_next() => match attempt {
                     Some(Ok(Ok(connection))) => return Ok(connection),
-                    // The other ways lead to the same broker.
+                    // The other addresses lead to the same broker.
                     Some(Ok(Err(error @ ConnectionError::Login { .. }))) => return Err(error),
                     Some(Ok(Err(error))) => failed = error,
-                    // Nobody aborts an attempt, and none panics.
+                    // Attempts are not aborted and do not panic.
                     Some(Err(_)) => {}
                     None => return Err(failed),
                 },
@@ -202,30 +194,31 @@ impl Connection {
         }
     }
 
-    /// Takes a fresh socket's halves and asks for the broker's ApiVersions.
+    /// Negotiates API versions on a new socket, and authenticates.
     async fn open(
         peer: Arc<str>,
         (read, write): (ReadHalf, WriteHalf),
         options: ConnectionOptions,
     ) -> Result<Self, ConnectionError> {
         let is_plain = options.tls.is_none();
-        let protocol = if options.login.is_some() { "SASL_SSL" } else { "SSL (SASL_SSL with a login)" };
+        let protocol =
+            if options.login.is_some() { "SASL_SSL" } else { "SSL (SASL_SSL with authentication)" };
         let connection = Self::without_versions(peer, (read, write), options);
         let versions = connection.negotiate().await.map_err(|error| match error {
             ConnectionError::Disconnected { peer, why } if is_plain => {
-                // A TLS listener does so.
+                // A TLS listener closes the connection like this.
                 let why = format!(
-                    "{why} before it answered; set security.protocol={protocol} if its listener speaks TLS"
+                    "{why} before responding; set security.protocol={protocol} if its listener uses TLS"
                 );
                 ConnectionError::Disconnected { peer, why: why.into() }
             }
             ConnectionError::FrameSize { peer, size, .. } if size >> 16 == TLS_ALERT => {
-                let why = format!("its listener speaks TLS: set security.protocol={protocol}").into();
+                let why = format!("its listener uses TLS: set security.protocol={protocol}").into();
                 ConnectionError::Security { peer, why }
             }
             error => error,
         })?;
-        // Set once, here: nobody else has the connection yet.
+        // Cannot fail: the connection is not shared yet.
         let _ = connection.shared.versions.set(versions);
         if let Some(login) = connection.shared.options.login.clone() {
             let lifetime = connection.log_in(&login).await?;
@@ -259,25 +252,23 @@ impl Connection {
         Self { shared }
     }
 
-    /// Who is at the other end.
     #[must_use]
     pub fn peer(&self) -> &str {
         &self.shared.peer
     }
 
-    /// What the broker offers.
     #[must_use]
     pub fn versions(&self) -> &ApiVersions {
         static NONE: OnceLock<ApiVersions> = OnceLock::new();
         self.shared.versions.get().unwrap_or_else(|| NONE.get_or_init(ApiVersions::default))
     }
 
-    /// The highest version of `R` that both sides know, at most `at_most`.
+    /// The highest version of `R` that both sides support, up to `at_most`.
     pub fn version_of<R: Request>(&self, at_most: i16) -> Result<i16, ConnectionError> {
         self.versions().choose(R::KEY, at_most, &self.shared.peer)
     }
 
-    /// Why this connection is of no more use; `None` while it is.
+    /// Why the connection is broken, if it is.
     #[must_use]
     pub fn broken(&self) -> Option<ConnectionError> {
         self.shared.queue.lock().broken.clone()
@@ -292,12 +283,12 @@ impl Connection {
         WeakConnection(Arc::downgrade(&self.shared))
     }
 
-    /// Runs `keeper` for as long as somebody has the connection.
+    /// Runs `keeper` until the connection is dropped.
     pub(super) fn keep_by(&self, keeper: impl Future<Output = ()> + Send + 'static) {
         let _ = self.shared.keeper.set(task::spawn(keeper).abort_handle());
     }
 
-    /// Sends nothing but a login from now on, or everything that has waited for it.
+    /// Starts holding back all requests except SASL's, or releases them.
     pub(super) fn hold(&self, holds: bool) {
         let mut queue = self.shared.queue.lock();
         let held = std::mem::replace(&mut queue.held, holds.then(Vec::new));
@@ -306,35 +297,29 @@ impl Connection {
         }
     }
 
-    /// Fails whatever is unanswered with `error`.
+    /// Fails all in-flight requests with `error`.
     pub(super) fn give_up(&self, error: &ConnectionError) {
         self.shared.break_with(error);
     }
 
-    /// Gives the connection up, saying `why`: whatever is unanswered fails.
+    /// Closes the connection and fails all in-flight requests with `why`.
     pub fn close(&self, why: &str) {
         self.shared.break_with(&self.shared.disconnected(why));
     }
 
-    /// Sends `request` in the highest common version and waits for the answer.
-    ///
-    /// # Errors
-    /// The connection's, the codec's, or that the time was up.
+    /// Sends `request` in the highest common version and waits for the response.
     pub async fn call<R: Request>(&self, request: &R) -> Result<R::Response, ConnectionError> {
         let version = self.version_of::<R>(i16::MAX)?;
         self.start(request, version, self.shared.options.request_timeout)?.answer().await
     }
 
-    /// Sends a request of any type, and waits for the frame of its answer.
+    /// Sends a request of any type and returns the frame of its response.
     pub async fn call_any(&self, api: ApiKey, request: &(dyn AnyMessage + Sync), version: i16) -> Answer {
         let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
         asked.frame().await
     }
 
-    /// Queues `request` and returns before it is answered. Requests go out in the order of these calls.
-    ///
-    /// # Errors
-    /// Where the request cannot be encoded or the connection is broken.
+    /// Queues `request` without waiting. Requests are sent in the order of these calls.
     pub fn start<R: Request>(
         &self,
         request: &R,
@@ -356,7 +341,7 @@ impl Connection {
         Ok(Asked { shared: Arc::clone(&self.shared), receiver, api, version, timeout })
     }
 
-    /// Queues a request that the broker does not answer: Produce with acks=0.
+    /// Queues a request that has no response: Produce with acks=0.
     pub fn start_unanswered<R: Request>(
         &self,
         request: &R,
@@ -367,7 +352,7 @@ impl Connection {
         Ok(Written { shared: Arc::clone(&self.shared), receiver })
     }
 
-    /// Asks for ApiVersions in our highest version; a broker that does not know it says which it knows.
+    /// Sends ApiVersions in the highest version, and retries in an older one if the broker does not support it.
     async fn negotiate(&self) -> Result<ApiVersions, ConnectionError> {
         let request = ApiVersionsRequest {
             client_software_name: "klamm".into(),
@@ -392,7 +377,7 @@ impl Connection {
         }
     }
 
-    /// An answer with UNSUPPORTED_VERSION has the body of version 0, whatever was asked.
+    /// A response with UNSUPPORTED_VERSION always has the body of version 0.
     fn decode_api_versions(
         &self,
         frame: &Bytes,
@@ -406,13 +391,13 @@ impl Connection {
     }
 }
 
-/// A request that was queued and not yet answered. Dropping it is fine: the answer is then thrown away.
+/// An in-flight request. Dropping it discards the response.
 pub struct Pending<R: Request> {
     asked: Asked,
     request: PhantomData<fn() -> R>,
 }
 
-/// What is the same for all types of requests.
+/// The part of [`Pending`] that does not depend on the request type.
 struct Asked {
     api: ApiKey,
     shared: Arc<Shared>,
@@ -428,11 +413,7 @@ impl<R: Request> Pending<R> {
         self.asked.version
     }
 
-    /// Waits for the answer.
-    ///
-    /// # Errors
-    /// Where the connection breaks, the answer is none, or does not come in time (which breaks the
-    /// connection: later answers would have to wait behind it).
+    /// Waits for the response. A timeout breaks the connection, because later responses would queue behind this one.
     pub async fn answer(self) -> Result<R::Response, ConnectionError> {
         let (peer, version) = (Arc::clone(&self.asked.shared.peer), self.version());
         let frame = self.asked.frame().await?;
@@ -461,21 +442,21 @@ impl Asked {
     }
 }
 
-/// A request without an answer, queued and perhaps not yet written.
+/// A request without a response, which may not have been written yet.
 pub struct Written {
     shared: Arc<Shared>,
     receiver: oneshot::Receiver<()>,
 }
 
 impl Written {
-    /// Waits until the system has the last byte.
+    /// Waits until the last byte has been written.
     pub async fn done(self) -> Result<(), ConnectionError> {
         self.receiver.await.map_err(|_| self.shared.gone())
     }
 }
 
 impl Queue {
-    /// Whether it is on its way. A closed queue means that the writer broke: `broken` is set, or is about to be.
+    /// Returns whether the request was queued. If not, the writer has failed, and `broken` is set or about to be.
     fn send(&mut self, request: Outgoing, waiting: Option<Waiting>) -> bool {
         self.waiting.extend(waiting);
         self.outgoing.as_ref().is_some_and(|outgoing| outgoing.send(request).is_ok())
@@ -511,7 +492,7 @@ impl Shared {
         if sent { Ok(()) } else { Err(self.gone()) }
     }
 
-    /// Fails everything that waits, and every later request, with `error`; the first reason stays.
+    /// Fails all in-flight and later requests. The first error is retained.
     fn break_with(&self, error: &ConnectionError) {
         let mut queue = self.queue.lock();
         let reason = queue.broken.get_or_insert_with(|| error.clone()).clone();
@@ -580,7 +561,7 @@ fn refused(peer: &Arc<str>, error: io::Error) -> ConnectionError {
     ConnectionError::Connect { peer: Arc::clone(peer), source: Arc::new(error) }
 }
 
-/// TLS has its say as invalid data.
+/// TLS errors arrive as `InvalidData`.
 fn insecure(peer: &Arc<str>, error: &io::Error) -> ConnectionError {
     ConnectionError::Security { peer: Arc::clone(peer), why: error.to_string().into() }
 }
@@ -633,7 +614,7 @@ async fn write_requests(
         let mut pieces: VecDeque<Bytes> = pieces
             .filter_map(|piece| match piece {
                 EncodedPiece::Bytes(bytes) => Some(bytes),
-                // Requests carry their records inline; a gap is only ever left in a broker's answer.
+                // Requests carry their records inline; only a broker's response has gaps.
                 EncodedPiece::Gap { .. } => None,
             })
             .collect();
