@@ -1,24 +1,20 @@
-//! Where a client begins: a list of brokers, or that of a log directory.
+//! The bootstrap target of a client: a list of brokers, or a log directory.
 
 use std::fmt;
 use std::sync::Arc;
 
 use klamm_net::outgoing::{Address, Dial, InvalidAddress};
 
-/// Where a client begins.
 #[derive(Clone)]
 pub enum Bootstrap {
     /// Any of these brokers.
     Addresses(Vec<Address>),
-    /// Every connection, to whichever broker, is made by this function: the broker of a log directory.
+    /// Every connection is opened by this dialer, which reaches the embedded broker of a log directory.
     Dial(Arc<dyn Dial>),
 }
 
 impl Bootstrap {
-    /// Reads `HOST:PORT,HOST:PORT,unix:PATH`.
-    ///
-    /// # Errors
-    /// [`InvalidAddress`] for the first part that is none, or where there is no part.
+    /// Parses `HOST:PORT,HOST:PORT,unix:PATH`. An empty list is an error.
     pub fn parse(list: &str) -> Result<Self, InvalidAddress> {
         let parts: Vec<&str> = list.split(',').map(str::trim).filter(|part| !part.is_empty()).collect();
         if parts.is_empty() {

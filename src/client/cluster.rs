@@ -1,8 +1,7 @@
-//! Many brokers as one: bootstrap, metadata, leaders, and a connection to each broker per lane of traffic.
+//! A client's view of a cluster: bootstrap, cached metadata, and one connection for each broker and channel.
 //!
-//! A call goes to any broker, to a named one, to the controller or to a partition's leader. What was
-//! certainly not sent is tried again elsewhere; what may have been acted on is the caller's to judge. Every
-//! wait has a deadline.
+//! A request goes to any broker, a specific broker, the controller or a partition leader. A request that was certainly
+//! not sent is retried elsewhere; if it may have been processed, the caller decides. Every wait has a deadline.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,28 +18,28 @@ use crate::error::{BrokerError, ClientError};
 use crate::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 use crate::options::ClientOptions;
 
-/// Why connections to a silent broker are closed.
+/// The reason given when closing the connections to an unresponsive broker.
 const FENCED: &str = "the broker is unresponsive and the controller has fenced it";
-/// How long the last attempt at a first broker may take beyond the time that was given.
+/// How far the last bootstrap attempt may exceed the timeout.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
-/// How often in a row a request is sent again to the next holder of a log directory: the request itself may be what
-/// ends its connection.
+/// How many times in a row a request is resent to the next process that holds a log directory. The limit is needed
+/// because the request itself may be what closes the connection.
 const TAKEOVERS_MAX: u32 = 20;
 
-/// Traffic that must not wait behind other traffic gets a connection of its own: answers come in order, and
-/// a long poll would hold everything behind it.
+/// Selects one of the connections to a broker. Responses on a connection arrive in order, so a long poll would block
+/// every request after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Lane {
-    /// Everything that is answered at once.
+    /// Requests that the broker responds to immediately.
     Requests,
     Produce,
     /// Fetch, which waits for data.
     Fetch,
-    /// JoinGroup and its kin, which wait for a group's other members.
+    /// JoinGroup and related requests, which wait for the other members.
     Group,
 }
 
-/// A cluster. Cheap to clone; the clones share connections and metadata.
+/// A handle to a cluster. Clones share connections and metadata.
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
@@ -51,7 +50,7 @@ type Slot = Arc<tokio::sync::Mutex<Option<Connection>>>;
 struct Inner {
     bootstrap: Bootstrap,
     options: ClientOptions,
-    /// The latest brokers and controller; its topics are those of the latest question alone.
+    /// The latest Metadata response. Its topics are only those of that request.
     latest: Mutex<Arc<ClusterMetadata>>,
     topics: Mutex<HashMap<String, (Arc<TopicMetadata>, Duration)>>,
     home: Slot,
@@ -59,10 +58,8 @@ struct Inner {
 }
 
 impl Cluster {
-    /// Finds a broker and learns the others from it.
-    ///
-    /// # Errors
-    /// [`ClientError::NoBroker`] where none answers within [`ClientOptions::bootstrap_timeout`].
+    /// Connects to a bootstrap broker and discovers the others. Fails with [`ClientError::NoBroker`] if none responds
+    /// within [`ClientOptions::bootstrap_timeout`].
     pub async fn connect(bootstrap: Bootstrap, options: ClientOptions) -> Result<Self, ClientError> {
         let inner = Inner {
             bootstrap,
@@ -77,28 +74,23 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// What it was made with.
     #[must_use]
     pub fn options(&self) -> &ClientOptions {
         &self.inner.options
     }
 
-    /// Where it began.
     #[must_use]
     pub fn bootstrap(&self) -> &Bootstrap {
         &self.inner.bootstrap
     }
 
-    /// Brokers and controller as last heard.
+    /// The brokers and the controller from the latest Metadata response.
     #[must_use]
     pub fn latest(&self) -> Arc<ClusterMetadata> {
         Arc::clone(&self.inner.latest.lock())
     }
 
-    /// Asks any broker about `topics`.
-    ///
-    /// # Errors
-    /// Where no broker answers. A topic's own error stands in its [`TopicMetadata::error`].
+    /// Requests metadata from any broker. Per-topic errors are in [`TopicMetadata::error`].
     pub fn metadata<'a>(
         &'a self,
         topics: Topics<'a>,
@@ -109,7 +101,7 @@ impl Cluster {
                 let answer = self.any(&request).await;
                 let is_disconnected =
                     matches!(answer, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
-                // Somebody who has never said anything may wait for a login.
+                // A broker that disconnects before its first Metadata response may require SASL.
                 match is_disconnected && self.latest().brokers.is_empty() {
                     true => self.authentication_required().await.map_or(answer, Err),
                     false => answer,
@@ -129,7 +121,7 @@ impl Cluster {
         })
     }
 
-    /// That the listener asks for a login, where nobody has given one.
+    /// An error that explains the disconnect, if the listener requires SASL and no credentials are configured.
     async fn authentication_required(&self) -> Option<ClientError> {
         let options = self.inner.options.connection_options();
         if options.login.is_some() {
@@ -151,8 +143,8 @@ impl Cluster {
         Some(ConnectionError::Login { peer, by, why: why.into() }.into())
     }
 
-    /// A topic that exists, from memory where it is fresh. With `create` the broker may create it, and the
-    /// call waits (as long as for a first broker) until it is there.
+    /// The metadata of an existing topic, from the cache if it is fresh. With `create`, the broker may auto-create the
+    /// topic, and the call waits for it for up to the bootstrap timeout.
     pub fn topic<'a>(
         &'a self,
         name: &'a str,
@@ -189,20 +181,18 @@ impl Cluster {
         })
     }
 
-    /// Forgets what is known about a topic: its leader turned out to be another.
+    /// Invalidates a topic's cached metadata, for example after a leader change.
     pub fn forget_topic(&self, name: &str) {
         self.inner.topics.lock().remove(name);
     }
 
-    /// Who leads a partition, and in which epoch; one without a leader may get one.
-    ///
-    /// # Errors
-    /// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE (where it stays so), or that no broker answers.
+    /// A partition's leader and leader epoch, retrying while it has none. Fails with UNKNOWN_TOPIC_OR_PARTITION or
+    /// LEADER_NOT_AVAILABLE if that persists.
     pub async fn leader(&self, partition: &TopicPartition) -> Result<(BrokerId, LeaderEpoch), ClientError> {
         self.retrying(|| self.leader_now(partition)).await
     }
 
-    /// Who leads a partition as far as is known, and in which epoch.
+    /// A partition's leader and leader epoch, without retrying.
     pub async fn leader_now(
         &self,
         partition: &TopicPartition,
@@ -210,7 +200,7 @@ impl Cluster {
         let topic = self.topic(partition.topic.as_str(), false).await?;
         let found = topic.partition(partition.partition);
         let latest = self.latest();
-        // One that has died meanwhile leads no more.
+        // Ignore a cached leader that has since left the cluster.
         let is_there = |leader: &BrokerId| latest.brokers.contains_key(leader);
         if let Some((leader, found)) = found.and_then(|p| Some((p.leader.filter(is_there)?, p))) {
             return Ok((leader, found.leader_epoch));
@@ -227,7 +217,7 @@ impl Cluster {
     pub(crate) fn leaderless_error(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
         let (name, latest) = (format!("{topic}-{}", partition.partition), self.latest());
         let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
-        // The replicas of a broker that is down count as offline too.
+        // Replicas on a broker that is down are also listed as offline.
         match partition.offline.iter().find(|broker| latest.brokers.contains_key(broker)) {
             Some(&broker) if are_all_offline => {
                 let is_permanent = matches!(self.inner.bootstrap, Bootstrap::Dial(_));
@@ -237,11 +227,7 @@ impl Cluster {
         }
     }
 
-    /// Sends `request` to whichever broker is at hand. What any of them answers at once it need not answer for longer
-    /// than [`ClientOptions::patience`], where there are others.
-    ///
-    /// # Errors
-    /// Where none can be reached, or the request was sent and not answered.
+    /// Sends `request` to any broker. If other brokers could serve it, the timeout is only [`ClientOptions::patience`].
     pub async fn any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.across_takeovers(|| async {
             let connection = self.home().await?;
@@ -251,8 +237,8 @@ impl Cluster {
         .await
     }
 
-    /// Runs `attempt` again while its connection ends because another process takes a log directory over. That is no
-    /// failure, and no caller should have to expect it.
+    /// Retries `attempt` when its connection closes because another process takes over the log directory. That is
+    /// normal operation, so callers should not have to handle it.
     async fn across_takeovers<T, Fut>(&self, attempt: impl Fn() -> Fut) -> Result<T, ClientError>
     where
         Fut: Future<Output = Result<T, ClientError>>,
@@ -269,16 +255,15 @@ impl Cluster {
         }
     }
 
-    /// How long a broker may take that any other one could stand in for.
+    /// The timeout for a request to any broker: short if another broker could serve it instead.
     pub(crate) fn any_broker_timeout(&self, key: ApiKey) -> Duration {
         let options = &self.inner.options;
         let is_one_of_many = is_served_by_any_broker(key) && self.has_other_brokers();
         if is_one_of_many { options.patience.min(options.request_timeout) } else { options.request_timeout }
     }
 
-    /// What `pending` comes to, an answer that `broker` owes. Where it lets wait for longer than
-    /// [`ClientOptions::patience`], the others are asked; one that they have fenced is waited for no longer: it is
-    /// stopped or cut off, and may stay silent for a long time yet.
+    /// Awaits a response from `broker`. Every [`ClientOptions::patience`], checks the cluster metadata and stops
+    /// waiting if the broker has been fenced: a paused or partitioned broker can stay silent for a long time.
     pub(crate) async fn await_response<T>(
         &self,
         (broker, connection): (BrokerId, &Connection),
@@ -304,12 +289,11 @@ impl Cluster {
         }
     }
 
-    /// Closes every connection to a broker that is silent and fenced: whoever waits on another one, or would ask next, need
-    /// not find out by itself.
+    /// Closes all connections to an unresponsive, fenced broker, so that other requests to it fail immediately too.
     fn disconnect(&self, broker: BrokerId) {
         let slots = self.inner.slots.lock();
         for slot in slots.iter().filter(|((to, _), _)| *to == broker).map(|(_, slot)| slot) {
-            // One that is locked is only being opened.
+            // A locked slot is still connecting.
             if let Ok(slot) = slot.try_lock()
                 && let Some(connection) = slot.as_ref()
             {
@@ -318,7 +302,6 @@ impl Cluster {
         }
     }
 
-    /// Whether there is more than one broker to ask.
     fn has_other_brokers(&self) -> bool {
         let told = match &self.inner.bootstrap {
             Bootstrap::Addresses(addresses) => addresses.len(),
@@ -327,10 +310,6 @@ impl Cluster {
         self.latest().brokers.len().max(told) > 1
     }
 
-    /// Sends `request` to one broker.
-    ///
-    /// # Errors
-    /// Where it cannot be reached, or does not answer.
     pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.across_takeovers(|| async {
             Ok(self.connection(broker, Lane::Requests).await?.call(request).await?)
@@ -338,10 +317,6 @@ impl Cluster {
         .await
     }
 
-    /// Sends `request` to the leader of `partition`.
-    ///
-    /// # Errors
-    /// Where there is no leader, or it cannot be reached, or does not answer.
     pub async fn to_leader<R: Request>(
         &self,
         partition: &TopicPartition,
@@ -351,10 +326,7 @@ impl Cluster {
         self.send(leader, request).await
     }
 
-    /// The connection to `broker` for one kind of traffic; made where there is none that works.
-    ///
-    /// # Errors
-    /// [`ClientError::NoSuchBroker`], or why it cannot be reached.
+    /// The connection to `broker` for one kind of traffic, opened if there is no usable one.
     pub fn connection(&self, broker: BrokerId, lane: Lane) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
             let slot = Arc::clone(self.inner.slots.lock().entry((broker, lane)).or_default());
@@ -375,7 +347,7 @@ impl Cluster {
         })
     }
 
-    /// Runs `attempt` until it succeeds, fails for good, or [`ClientOptions::timeout_after`] its failure is up.
+    /// Retries `attempt` after retriable errors, until [`ClientOptions::timeout_after`] has elapsed.
     pub async fn retrying<T, F, Fut>(&self, attempt: F) -> Result<T, ClientError>
     where
         F: Fn() -> Fut,
@@ -397,12 +369,11 @@ impl Cluster {
         }
     }
 
-    /// The pause after `failures` failures in a row.
+    /// Backs off after `failures` consecutive failures.
     pub(crate) async fn pause(&self, failures: u32) {
         self.clock().wait(self.inner.options.backoff.after(failures)).await;
     }
 
-    /// What its waits go by.
     #[must_use]
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.inner.options.clock
@@ -412,15 +383,12 @@ impl Cluster {
         self.latest().brokers.get(&broker)?.address.clone().or_else(|| self.placeholder_address())
     }
 
-    /// The broker of a log directory has no address, and needs none.
+    /// The embedded broker of a log directory has no address and needs none.
     fn placeholder_address(&self) -> Option<Address> {
         matches!(self.inner.bootstrap, Bootstrap::Dial(_)).then(|| Address::Unix("in-process".into()))
     }
 
-    /// A connection to whichever broker answers first, kept for the next call.
-    ///
-    /// # Errors
-    /// Where none answers within [`ClientOptions::bootstrap_timeout`].
+    /// A cached connection to the first broker that responds within [`ClientOptions::bootstrap_timeout`].
     pub fn home(&self) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
             let mut home = self.inner.home.lock().await;
@@ -432,22 +400,22 @@ impl Cluster {
             let mut failures = 0;
             loop {
                 let (mut why, mut refused) = ("no address is known".to_owned(), None);
-                // The last attempt begins when the time is up: a broker that came meanwhile is still met.
+                // The last attempt starts at the deadline, so that a broker that has just started is still found.
                 let until = deadline.max(self.clock().elapsed() + LAST_ATTEMPT);
                 let mut candidates = self.candidates();
                 let mut is_permanent = !candidates.is_empty();
-                // Who failed last is asked last.
+                // Try the broker that failed most recently last.
                 if let Some(failed) = home.as_ref().map(|connection| connection.peer().to_owned()) {
                     candidates.sort_by_key(|address| address.to_string() == failed);
                 }
                 for (tried, address) in candidates.iter().enumerate() {
-                    // One that takes the connection and says nothing must leave the others their share of the time.
+                    // Divide the time, so that a broker that accepts and never responds cannot use all of it.
                     let now = self.clock().elapsed();
                     let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
                     let share = until.saturating_sub(now) / left;
                     match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
                         Ok(connection) => return Ok(home.insert(connection).clone()),
-                        // The others know the same users, and a directory has no others.
+                        // Other brokers have the same credentials, and a directory has only one broker.
                         Err(ClientError::Connection(
                             error @ (ConnectionError::Login { .. } | ConnectionError::Directory { .. }),
                         )) => {
@@ -477,7 +445,7 @@ impl Cluster {
         })
     }
 
-    /// Where a broker may be: those of the command line, then those the cluster named.
+    /// The bootstrap addresses, followed by those learned from metadata.
     fn candidates(&self) -> Vec<Address> {
         let mut candidates = match &self.inner.bootstrap {
             Bootstrap::Addresses(addresses) => addresses.clone(),
@@ -508,7 +476,7 @@ impl Cluster {
     }
 }
 
-/// Questions that any broker answers from its memory, and that do no harm when they are asked twice.
+/// Requests that any broker serves without waiting and that are safe to send twice.
 fn is_served_by_any_broker(key: ApiKey) -> bool {
     matches!(key, ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::InitProducerId)
 }
@@ -569,7 +537,7 @@ mod tests {
             }
             _ => Reply::Nothing,
         });
-        // Fenced from the second question on.
+        // Fenced from the second Metadata request on.
         let asked_second = AtomicUsize::new(0);
         listen(&alive, move |asked| match asked.key() {
             ApiKey::ApiVersions => asked.answer_api_versions(),

@@ -1,7 +1,7 @@
-//! `-X key=value`: client properties by Kafka's Java names and librdkafka's, from one table.
+//! Client configuration (`-X key=value`), using the property names of Kafka's Java clients and of librdkafka.
 //!
-//! Each name either sets something, or says why it means nothing to klamm, or is refused because it would
-//! change what is promised. A name that no client knows is an error that names the nearest one.
+//! Each known property is applied, ignored with a warning, or rejected because ignoring it would change a guarantee. An
+//! unknown name is an error that suggests the closest match.
 
 use std::time::Duration;
 
@@ -19,61 +19,56 @@ use crate::security::{SECURITY_PROPERTIES, SecurityOptions};
 /// Everything that `-X` can set.
 #[derive(Debug, Clone, Default)]
 pub struct ClientConfig {
-    /// What every connection needs.
     pub client: ClientOptions,
-    /// What producing needs.
     pub producer: ProducerOptions,
-    /// What consuming needs.
     pub consumer: ConsumerOptions,
-    /// What consuming in a group needs.
     pub group: GroupOptions,
-    /// What the properties for security say; [`ClientConfig::secure`] makes something of them.
+    /// The raw security properties, applied by [`ClientConfig::secure`].
     pub(crate) security: SecurityOptions,
-    /// The same of those for logins.
+    /// The raw SASL properties.
     pub(crate) login: SaslOptions,
-    /// The names of properties that were set and mean something to members of groups alone.
+    /// The names of properties that were set and affect only group members.
     pub only_in_groups: Vec<String>,
 }
 
-/// When a broker answers a Produce request.
+/// `acks`: when the broker responds to a Produce request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Acks {
-    /// Never: what was sent counts as delivered.
+    /// Never; a record counts as delivered once it is sent.
     None,
-    /// When the leader has it.
+    /// After the leader has appended the records.
     Leader,
-    /// When every in-sync replica has it.
+    /// After all in-sync replicas have them.
     #[default]
     All,
 }
 
-/// What a [`crate::Producer`] needs to know.
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
     pub acks: Acks,
-    /// `enable.idempotence`; unset, it is on where acks=all.
+    /// `enable.idempotence`; defaults to true if acks=all.
     pub idempotence: Option<bool>,
-    /// `batch.size`: a batch is sent when it has grown to this.
+    /// `batch.size`: a batch is sent when it reaches this size.
     pub batch_bytes: usize,
-    /// `batch.num.messages`: the most records in a batch.
+    /// `batch.num.messages`: the maximum number of records in a batch.
     pub batch_records_max: usize,
-    /// `linger.ms`: how long the input may pause before what is there is sent.
+    /// `linger.ms`: how long an incomplete batch waits for more records.
     pub linger: Duration,
     /// `max.in.flight.requests.per.connection`.
     pub in_flight_max: usize,
-    /// `max.request.size`: the largest request, and so the largest record.
+    /// `max.request.size`, which also limits the size of a record.
     pub request_bytes_max: usize,
-    /// `buffer.memory`: how much may wait for acknowledgement.
+    /// `buffer.memory`: the limit on unacknowledged bytes.
     pub buffer_bytes: usize,
-    /// `delivery.timeout.ms`: when a record that was not acknowledged counts as failed.
+    /// `delivery.timeout.ms`: an unacknowledged record fails after this long.
     pub delivery_timeout: Duration,
-    /// How long records wait for a partition without a leader, where that is less than `delivery_timeout`.
+    /// How long records wait for a leaderless partition, if less than `delivery_timeout`.
     pub leader_timeout: Option<Duration>,
-    /// `retries`: the most attempts after the first.
+    /// `retries`: the maximum number of attempts after the first.
     pub retries: u32,
     /// `compression.type`.
     pub codec: Codec,
-    /// `compression.<codec>.level`, as far as set; librdkafka's one level for all stands under `none`.
+    /// `compression.<codec>.level`. librdkafka's `compression.level`, for any codec, is stored under `Codec::None`.
     pub levels: Vec<(Codec, i32)>,
     /// `partitioner.class`.
     pub partitioner: Partitioner,
@@ -81,11 +76,11 @@ pub struct ProducerOptions {
     pub create_topics: bool,
     /// `transactional.id`: records are sent in transactions ([`crate::Producer::begin`]).
     pub transactional_id: Option<String>,
-    /// `transaction.timeout.ms`, where it is given: after so long the coordinator takes a transaction back.
+    /// `transaction.timeout.ms`, if set: the coordinator aborts a transaction after this long.
     pub transaction_timeout: Option<Duration>,
 }
 
-/// What a consumer sees of transactions.
+/// `isolation.level`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum IsolationLevel {
     /// Everything up to the high watermark.
@@ -95,24 +90,23 @@ pub enum IsolationLevel {
     ReadCommitted,
 }
 
-/// What to do where the offset asked for is no more (or not yet) there.
+/// `auto.offset.reset`: what to do if an offset is out of range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OffsetReset {
-    /// Go on at the log's start, and say so.
+    /// Continue at the log start offset, and report the reset.
     #[default]
     Earliest,
-    /// Go on at the log's end, and say so.
+    /// Continue at the end of the log, and report the reset.
     Latest,
     /// Fail.
     None,
 }
 
-/// What a [`crate::Consumer`] needs to know.
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
     pub isolation: IsolationLevel,
     pub fetch_bytes_min: i32,
-    /// `fetch.max.bytes`: the most a broker may answer at once.
+    /// `fetch.max.bytes`.
     pub fetch_bytes_max: i32,
     /// `max.partition.fetch.bytes`.
     pub partition_bytes_max: i32,
@@ -121,68 +115,63 @@ pub struct ConsumerOptions {
     /// `auto.offset.reset`.
     pub offset_reset: OffsetReset,
     pub check_crcs: bool,
-    /// `client.rack`: a replica in the same rack may answer.
+    /// `client.rack`, for fetching from a follower in the same rack.
     pub rack: String,
-    /// Whether partitions that have no end are kept however long they cannot be read, as a group's member must that
-    /// nobody else reads them for.
+    /// Whether partitions without an end offset are retried indefinitely. A group member must do so, because no other
+    /// member will read them.
     pub is_patient: bool,
 }
 
-/// Which of Kafka's group protocols a member speaks.
+/// `group.protocol`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum GroupProtocol {
-    /// Members elect a leader, which shares out.
+    /// The group leader computes the assignment.
     #[default]
     Classic,
-    /// The coordinator shares out (KIP-848).
+    /// The coordinator computes the assignment (KIP-848).
     Consumer,
 }
 
-/// What a [`crate::Membership`] needs to know.
 #[derive(Debug, Clone)]
 pub struct GroupOptions {
-    /// `group.id`, where no flag names the group.
+    /// `group.id`, used if no flag names the group.
     pub id: Option<String>,
     pub protocol: GroupProtocol,
-    /// `group.remote.assignor`: what the coordinator shares out by.
+    /// `group.remote.assignor`.
     pub remote_assignor: Option<String>,
-    /// `partition.assignment.strategy`, what is liked best first.
+    /// `partition.assignment.strategy`, in order of preference.
     pub assignors: Vec<Assignor>,
     /// `group.instance.id`.
     pub instance_id: Option<String>,
-    /// `session.timeout.ms`: silent for so long, a member counts as dead.
+    /// `session.timeout.ms`.
     pub session_timeout: Duration,
     /// `heartbeat.interval.ms`.
     pub heartbeat_interval: Duration,
-    /// `max.poll.interval.ms`: how long the reader may be at work without coming back for more.
+    /// `max.poll.interval.ms`: how long the application may process records without polling.
     pub poll_interval_max: Duration,
     /// `enable.auto.commit`.
     pub commits: bool,
     /// `auto.commit.interval.ms`.
     pub commit_interval: Duration,
-    /// `exclude.internal.topics`: patterns pass over Kafka's own topics.
+    /// `exclude.internal.topics`: patterns do not match internal topics.
     pub excludes_internal: bool,
 }
 
-/// Why a property cannot be set. A wrong use of the command line.
+/// An invalid client property, which is a usage error.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum ConfigError {
-    /// No client knows the name.
     #[error("unknown client property {name:?}; {}", suggestion(*.nearest))]
     Unknown {
-        /// As it was given, or its beginning.
+        /// Truncated if long.
         name: String,
-        /// The nearest name there is.
+        /// The closest known name.
         nearest: Option<&'static str>,
     },
-    /// The value is none of the property's.
     #[error("{name}={value}: {why}")]
     Value {
-        /// The property.
         name: String,
-        /// As it was given, or its beginning.
+        /// Truncated if long, and hidden if secret.
         value: String,
-        /// What is wrong with it.
         why: String,
     },
     /// Two properties contradict each other.
@@ -195,7 +184,7 @@ impl Default for ProducerOptions {
         Self {
             acks: Acks::All,
             idempotence: None,
-            // Large enough that requests cost nothing beside their bytes, small enough for a CPU's cache.
+            // Large enough to amortize the cost of a request, and small enough for a CPU cache.
             batch_bytes: 256 << 10,
             batch_records_max: 1_000_000,
             linger: Duration::from_millis(5),
@@ -216,23 +205,23 @@ impl Default for ProducerOptions {
 }
 
 impl ProducerOptions {
-    /// How long a transaction may take; Kafka's default unless it is given.
+    /// The configured transaction timeout, or Kafka's default.
     #[must_use]
     pub fn transaction_timeout(&self) -> Duration {
         self.transaction_timeout.unwrap_or(Duration::from_secs(60))
     }
 
-    /// Whether the broker removes duplicates: unless told otherwise, wherever it can.
+    /// Idempotence is on by default whenever `acks` allows it.
     #[must_use]
     pub fn is_idempotent(&self) -> bool {
         self.idempotence.unwrap_or(self.acks == Acks::All)
     }
 
-    /// The codec at its level.
+    /// The codec with its configured level.
     pub fn compression(&self) -> Result<Compression, ConfigError> {
         let of = |codec| self.levels.iter().rev().find(|(of, _)| *of == codec).map(|(_, level)| *level);
         match of(self.codec).or(of(Codec::None)) {
-            // librdkafka's "the codec's own".
+            // In librdkafka, -1 means the codec's default level.
             None | Some(-1) => Ok(Compression::new(self.codec)),
             Some(level) => Compression::with_level(self.codec, level)
                 .map_err(|error| ConfigError::Conflict(error.to_string())),
@@ -298,7 +287,7 @@ impl GroupOptions {
 }
 
 impl ClientConfig {
-    /// Sets `properties` one after the other; returns what is to be told about those without effect.
+    /// Sets `properties` in order. Returns warnings about those that have no effect.
     pub fn set_all<'a>(
         &mut self,
         properties: impl IntoIterator<Item = (&'a str, &'a str)>,
@@ -312,7 +301,7 @@ impl ClientConfig {
         Ok(notes)
     }
 
-    /// Sets one property; what is returned is to be told.
+    /// Sets one property. Returns a warning if it has no effect.
     fn set(&mut self, name: &str, value: &str) -> Result<Option<String>, ConfigError> {
         let wrong = |why: String| {
             let value = shortened(if is_secret(name) { "[hidden]" } else { value }).into_owned();
@@ -331,7 +320,6 @@ impl ClientConfig {
         }
     }
 
-    /// The pauses between attempts, for the table.
     pub(crate) fn backoff_mut(&mut self) -> &mut Backoff {
         &mut self.client.backoff
     }
@@ -348,14 +336,14 @@ fn all_properties() -> impl Iterator<Item = &'static (&'static [&'static str], P
     PROPERTIES.iter().chain(SECURITY_PROPERTIES).chain(SASL_PROPERTIES)
 }
 
-/// Whether a property's value is not to be repeated.
+/// Whether a property's value must not appear in messages.
 fn is_secret(name: &str) -> bool {
     ["password", "passphrase", "secret", "jaas.config", "keystore.key", "key.pem"]
         .iter()
         .any(|word| name.contains(word))
 }
 
-/// The name that takes the fewest edits; `None` where none is near.
+/// The known name with the smallest edit distance, if it is close enough.
 fn nearest(name: &str) -> Option<&'static str> {
     let all = all_properties().flat_map(|(names, _)| names.iter().copied());
     let (best, edits) = klamm_config::nearest(name, all)?;

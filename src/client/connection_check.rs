@@ -1,5 +1,5 @@
-//! The way to a broker, step after step, for whoever wants to know where it ends. Each connection of a client goes this
-//! way at once; here every step is taken alone, so that the one that fails has a name. Every step ends in time.
+//! The connection check behind `klamm check`. It performs the steps of connecting to a broker one at a time, each with
+//! a timeout, so that the failing step can be named.
 
 use std::fmt;
 use std::io;
@@ -19,29 +19,29 @@ use tokio::task::JoinSet;
 use crate::metadata::{ClusterMetadata, Topics};
 use crate::options::ClientOptions;
 
-/// What a client does one after the other before it can work.
+/// The steps of connecting, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// Finds the addresses of a host's name.
+    /// DNS resolution.
     Name,
-    /// Connects to the port.
+    /// The TCP connection.
     Port,
-    /// Encrypts the connection, and checks the certificate.
+    /// The TLS handshake, including certificate verification.
     Tls,
-    /// Agrees on versions: whether a broker answers at all.
+    /// ApiVersions, which shows that the peer is a Kafka server.
     Versions,
-    /// Agrees on how to log in.
+    /// SaslHandshake.
     Mechanism,
     Login,
-    /// Asks for the brokers of the cluster.
+    /// A Metadata request.
     Metadata,
 }
 
-/// A step that was taken.
+/// A step that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Taken {
     pub step: Step,
-    /// What was found.
+    /// A description of the result.
     pub found: String,
 }
 
@@ -49,18 +49,18 @@ pub struct Taken {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Obstacle {
     pub step: Step,
-    /// Why, and which client property to change where one would help.
+    /// The reason, and the client property to change if one would help.
     pub why: String,
 }
 
-/// A broker that answers.
+/// A broker that passed every step.
 #[derive(Clone)]
 pub struct Arrival {
     pub connection: Connection,
     pub metadata: ClusterMetadata,
 }
 
-/// The whole way, as far as it went.
+/// The result of a connection check.
 #[derive(Clone)]
 pub struct Approach {
     pub taken: Vec<Taken>,
@@ -82,8 +82,7 @@ impl fmt::Display for Step {
 }
 
 impl Approach {
-    /// Goes to `address` as a client with these options does. No step takes longer than
-    /// [`ClientOptions::bootstrap_timeout`].
+    /// Connects to `address` with these options. Each step is limited to [`ClientOptions::bootstrap_timeout`].
     pub async fn to(address: &Address, options: &ClientOptions) -> Self {
         let mut checker = Checker { address, options, taken: Vec::new() };
         let end = checker.run_steps().await;
@@ -138,7 +137,6 @@ impl Checker<'_> {
         self.options.bootstrap_timeout
     }
 
-    /// What `work` comes to, if it comes to anything in time.
     async fn with_timeout<T>(&self, work: impl Future<Output = io::Result<T>>) -> Result<T, String> {
         tokio::select! {
             outcome = work => outcome.map_err(|error| error.to_string()),
@@ -146,7 +144,7 @@ impl Checker<'_> {
         }
     }
 
-    /// Resolves the name and connects to whichever of its addresses answers. A Unix socket has no name to resolve.
+    /// Resolves the host and connects to the first address that accepts. A Unix socket needs no resolution.
     async fn connect(&mut self) -> Result<Option<TcpStream>, Obstacle> {
         let (host, port) = match self.address {
             Address::Unix(path) => {
@@ -174,7 +172,7 @@ impl Checker<'_> {
                 match attempt {
                     Ok((address, Ok(tcp))) => return Ok(made.insert((address, tcp)).0),
                     Ok((address, Err(error))) => refused.push(format!("{address}: {error}")),
-                    // None is aborted before this ends, and none panics.
+                    // The tasks are not aborted before this ends, and do not panic.
                     Err(_) => {}
                 }
             }
@@ -227,7 +225,7 @@ impl Checker<'_> {
         Connection::connect(self.address, &self.connection_options(login)).await
     }
 
-    /// Why nobody answers as a broker: a listener that speaks TLS does not say so to who does not.
+    /// Explains a failed ApiVersions request. A TLS listener gives a plaintext client no hint, so probe for TLS.
     async fn explain_no_response(&self, error: &ConnectionError) -> String {
         let Address::Tcp { host, port } = self.address else { return reason(error) };
         if self.options.tls.is_some() {
@@ -243,7 +241,7 @@ impl Checker<'_> {
             return reason(error);
         }
         let properties = self.properties_for(Some(Arc::new(tls))).await;
-        // Who has to show a certificate first learns no more.
+        // A listener that requires a client certificate reveals nothing more.
         let properties = properties.unwrap_or_else(|| match self.options.login {
             Some(_) => "security.protocol=SASL_SSL".to_owned(),
             None => "security.protocol=SSL".to_owned(),
@@ -251,8 +249,8 @@ impl Checker<'_> {
         format!("this listener requires TLS: set {properties}")
     }
 
-    /// What a client has to set for this listener, which answers with `tls` or without: it says itself whether it asks for
-    /// a login. Nobody logs in for that. `None` where no broker answers.
+    /// The client properties that this listener requires, found by connecting with `tls` and sending a SaslHandshake.
+    /// No credentials are sent. `None` if no broker responds.
     async fn properties_for(&self, tls: Option<Arc<TlsClient>>) -> Option<String> {
         let has_tls = tls.is_some();
         let options = ConnectionOptions { tls, ..self.connection_options(None) };
@@ -304,7 +302,7 @@ impl Checker<'_> {
         Ok(connection)
     }
 
-    /// What a listener wants that breaks off because nobody has logged in.
+    /// If the listener closed the connection because it requires SASL, the properties to set.
     async fn missing_authentication(&self) -> Option<String> {
         if self.options.login.is_some() {
             return None;
@@ -319,9 +317,9 @@ impl Checker<'_> {
     }
 }
 
-/// How one may log in there; empty where nobody has to.
+/// The listener's SASL mechanisms; empty if it does not use SASL.
 async fn mechanisms(unauthenticated: &Connection) -> Option<String> {
-    // Any listener with logins answers with all that it accepts.
+    // A SASL listener lists all its enabled mechanisms, whichever one is requested.
     let handshake = unauthenticated.call(&SaslHandshakeRequest { mechanism: "PLAIN".into() }).await.ok()?;
     let offered: Vec<&str> = handshake.mechanisms.iter().map(|name| &**name).collect();
     Some(offered.join(", "))

@@ -1,4 +1,4 @@
-//! What only the controller may decide: asked again, with new metadata, while the controller moves or is dead.
+//! Sends requests to the controller, refreshing metadata and retrying while it moves or is down.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -20,13 +20,13 @@ use crate::cluster::{Cluster, Lane};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 
-/// An answer of the controller's.
+/// A response to a request that the controller handles.
 pub trait ControllerResponse {
-    /// The code of the whole, or of what was asked for first: who is not the controller says so of everything.
+    /// The top-level error code, or that of the first item: NOT_CONTROLLER applies to all items.
     fn code(&self) -> i16;
 }
 
-/// One row an answer: where its code stands.
+/// Implements the trait from one row for each response type.
 macro_rules! controller_responses {
     ($($answer:ident: $code:expr,)*) => {
         $(impl ControllerResponse for $answer {
@@ -57,8 +57,8 @@ controller_responses! {
 }
 
 impl Cluster {
-    /// Sends `request` to the controller, or to the broker that forwards to it, wherever that is by now, until
-    /// [`crate::ClientOptions::api_timeout`] is up. A request whose answer was lost is sent again, as Kafka's clients do.
+    /// Sends `request` to the current controller, or to a broker that forwards it, retrying for up to
+    /// [`crate::ClientOptions::api_timeout`]. As in Kafka's clients, a request whose response was lost is resent.
     pub async fn controller<R>(&self, request: &R) -> Result<R::Response, ClientError>
     where
         R: Request + Clone,
@@ -67,7 +67,7 @@ impl Cluster {
         self.controller_versioned(|_| request.clone()).await
     }
 
-    /// As [`Cluster::controller`], with a request that is put in other words in other versions.
+    /// Like [`Cluster::controller`], for a request that depends on the API version.
     pub(crate) async fn controller_versioned<R>(
         &self,
         request: impl Fn(i16) -> R,
@@ -119,8 +119,8 @@ mod tests {
     use crate::fake::{Asked, Fake, Reply};
     use crate::{ClientOptions, Cluster};
 
-    /// The first question is not answered, the second one by a broker that is no longer the controller, and the metadata
-    /// names a controller that is gone; then all is well.
+    /// The first request gets no response, the second gets NOT_CONTROLLER, and the metadata names a controller that is
+    /// gone; then the request succeeds.
     #[tokio::test]
     async fn a_controller_that_died_or_moved_is_asked_for_and_asked_again() {
         let (asked_metadata, asked_topics) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());

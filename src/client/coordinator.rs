@@ -1,4 +1,4 @@
-//! The broker that coordinates a group or a transactional id: found, asked, and found anew where it has moved.
+//! Finds the coordinator of a group or transactional id, sends requests to it, and rediscovers it when it moves.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,19 +15,19 @@ use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 use crate::options::Backoff;
 
-/// The first FindCoordinator that asks for several at once.
+/// The first FindCoordinator version that takes a list of keys.
 const FIND_SEVERAL_FROM: i16 = 4;
-/// A transaction that is being completed has ended within milliseconds, usually.
+/// The backoff after CONCURRENT_TRANSACTIONS. The previous transaction usually completes within milliseconds.
 const COMPLETING: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(100) };
 
-/// What is coordinated; FindCoordinator's numbers.
+/// The key type of FindCoordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Group = 0,
     Transaction = 1,
 }
 
-/// A coordinator, by what it coordinates. Cheap to clone; the clones know the same broker.
+/// A handle to the coordinator of one key. Clones share the cached broker id.
 #[derive(Clone)]
 pub struct Coordinator {
     cluster: Cluster,
@@ -37,13 +37,11 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// The coordinator of the transactions of this id.
     #[must_use]
     pub fn of_transactions(cluster: &Cluster, transactional_id: &str) -> Self {
         Self::new(cluster, Kind::Transaction, transactional_id)
     }
 
-    /// The coordinator of a group.
     #[must_use]
     pub fn of_group(cluster: &Cluster, group: &str) -> Self {
         Self::new(cluster, Kind::Group, group)
@@ -53,7 +51,7 @@ impl Coordinator {
         Self { cluster: cluster.clone(), kind, key: key.into(), known: Arc::default() }
     }
 
-    /// The group's name, or the transactional id.
+    /// The group id or transactional id.
     pub(crate) fn key(&self) -> &str {
         &self.key
     }
@@ -62,7 +60,7 @@ impl Coordinator {
         &self.cluster
     }
 
-    /// The broker, as far as is known; found where it is not, with one question.
+    /// The cached coordinator, or the result of one FindCoordinator request.
     pub async fn broker(&self) -> Result<BrokerId, ClientError> {
         let known = *self.known.lock();
         match known {
@@ -75,14 +73,14 @@ impl Coordinator {
         }
     }
 
-    /// Forgets the broker: it turned out to be another, or cannot be reached.
+    /// Clears the cached coordinator, because it moved or is unreachable.
     pub(crate) fn forget(&self) {
         *self.known.lock() = None;
     }
 
     async fn find(&self) -> Result<BrokerId, ClientError> {
         if let Bootstrap::Dial(dial) = self.cluster.bootstrap() {
-            // A coordinator that cannot write only says that it is none, and would be looked for without end.
+            // A coordinator that cannot write only returns NOT_COORDINATOR, which would be retried until the timeout.
             dial.check_room()
                 .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
         }
@@ -114,7 +112,7 @@ impl Coordinator {
             self.forget();
         }
         connection.map_err(|error| match error {
-            // It has died, and the broker that named it did not know yet: soon there is another one.
+            // FindCoordinator named a broker that has died; another will take over soon.
             ClientError::NoSuchBroker(_) => {
                 let code = ErrorCode::CoordinatorNotAvailable;
                 BrokerError { code, about: self.about(), message: None }.into()
@@ -123,7 +121,7 @@ impl Coordinator {
         })
     }
 
-    /// What the coordinator answers at the other end of `connection`; see [`Cluster::await_response`].
+    /// Awaits a response from the coordinator; see [`Cluster::await_response`].
     pub(crate) async fn answer<R: Request>(
         &self,
         connection: &Connection,
@@ -136,10 +134,9 @@ impl Coordinator {
         })
     }
 
-    /// Asks the coordinator, wherever it is by now, until it answers with another code than "not I" or "not yet".
-    ///
-    /// # Errors
-    /// The last attempt's, after [`crate::ClientOptions::api_timeout`]. Codes that are final are answers.
+    /// Sends a request to the coordinator, retrying for up to [`crate::ClientOptions::api_timeout`] while it moves,
+    /// loads or completes a transaction. `code` extracts the error code; a response with any other code is returned as
+    /// `Ok`.
     pub async fn ask<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
@@ -229,7 +226,7 @@ mod tests {
                 asked.answer(&MetadataResponse { brokers, ..Default::default() })
             }
             ApiKey::FindCoordinator => {
-                // First the one that died.
+                // The first response names the broker that died.
                 let node_id = if count.fetch_add(1, Ordering::SeqCst) == 0 { 9 } else { 1 };
                 let coordinators = vec![Found { node_id, ..Default::default() }];
                 asked.answer(&FindCoordinatorResponse { coordinators, ..Default::default() })

@@ -1,4 +1,4 @@
-//! What can go wrong between a client and its brokers, as facts.
+//! The client's error types.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,22 +11,20 @@ use thiserror::Error;
 /// Why a call to a cluster failed. Cheap to clone: one broken connection fails every call on it.
 #[derive(Debug, Clone, Error)]
 pub enum ClientError {
-    /// No bootstrap server answered.
+    /// No bootstrap server responded.
     #[error("no broker is available at {bootstrap} ({why}, timed out after {})", print_duration(*.after))]
     NoBroker {
         bootstrap: String,
-        /// What the last one said.
+        /// The error of the last attempt.
         why: String,
-        /// How long it was tried.
         after: Duration,
     },
-    /// The connection to a broker: it cannot be made, it broke, or what came over it is no answer.
+    /// The connection could not be opened, broke, or delivered a malformed response.
     #[error(transparent)]
     Connection(#[from] ConnectionError),
-    /// The cluster has no such broker (any more).
     #[error("the cluster has no broker {0}")]
     NoSuchBroker(BrokerId),
-    /// A partition has no leader because all its replicas are offline, one of them on a broker that runs.
+    /// A partition has no leader because all its replicas are offline, at least one of them on a running broker.
     #[error(
         "{partition}: its log directory on broker {broker} is offline or missing, or its log cannot be opened; the \
         broker's log says which (LEADER_NOT_AVAILABLE)"
@@ -34,21 +32,21 @@ pub enum ClientError {
     Offline {
         partition: String,
         broker: BrokerId,
-        /// With `-d` nobody is expected to restart the broker meanwhile.
+        /// True with `-d`, where no broker restart will bring it back.
         is_permanent: bool,
     },
-    /// A broker answered with one of Kafka's error codes.
+    /// A response had a Kafka error code.
     #[error(transparent)]
     Broker(#[from] BrokerError),
 }
 
-/// An error code of Kafka's, and what it is about.
+/// A Kafka error code, and the resource that it applies to.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub struct BrokerError {
     pub code: ErrorCode,
-    /// What it is about: `topic orders`, `orders-3`.
+    /// For example `topic orders` or `orders-3`.
     pub about: String,
-    /// The broker's own words, where it has any.
+    /// The error message in the response, if any.
     pub message: Option<String>,
 }
 
@@ -66,7 +64,7 @@ impl fmt::Display for BrokerError {
 }
 
 impl BrokerError {
-    /// `Ok` for code 0, else the error with what it is about.
+    /// `Ok` for code 0, otherwise the error.
     pub fn check(code: i16, about: impl FnOnce() -> String, message: Option<&str>) -> Result<(), Self> {
         match ErrorCode::from_wire(code) {
             ErrorCode::None => Ok(()),
@@ -76,7 +74,7 @@ impl BrokerError {
 }
 
 impl ClientError {
-    /// Whether the same call may succeed a little later.
+    /// Whether a retry may succeed.
     #[must_use]
     pub fn is_retriable(&self) -> bool {
         match self {
@@ -88,13 +86,13 @@ impl ClientError {
         }
     }
 
-    /// Whether the client and the cluster cannot work together, whatever is asked and however often.
+    /// Whether no request to this cluster can succeed, as after an authentication failure.
     #[must_use]
     pub fn is_fatal(&self) -> bool {
         matches!(self, Self::Connection(error) if !error.is_retriable())
     }
 
-    /// Whether the broker certainly has not acted on the request.
+    /// Whether the broker has certainly not processed the request.
     #[must_use]
     pub(crate) fn is_before_sending(&self) -> bool {
         match self {
@@ -104,7 +102,7 @@ impl ClientError {
         }
     }
 
-    /// The code, where a broker answered with one.
+    /// The Kafka error code, if there is one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {

@@ -1,11 +1,10 @@
-//! A broker for tests that answers from a script, in this process.
+//! An in-process broker for tests, with scripted responses.
 
 use klamm_test_support::mock_broker;
 pub(crate) use klamm_test_support::mock_broker::{Asked, Reply};
 
 use crate::address::Bootstrap;
 
-/// The broker.
 pub(crate) struct Fake;
 
 impl Fake {

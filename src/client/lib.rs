@@ -1,16 +1,16 @@
-//! What the command line needs to talk to any Kafka cluster: connections, routing, a producer and a consumer.
+//! The Kafka client behind klamm's commands. It works with any Kafka cluster.
 //!
-//! - [`Connection`]: one socket; requests pipeline, answers come in order, frames are bounded.
-//! - [`Cluster`]: many brokers; bootstrap, metadata, leaders, retries.
-//! - [`Producer`]: records to topics, in order, once, with a report for each.
-//! - [`Consumer`]: records from partitions, in order, to an exact end.
-//! - [`Position`]: how far a group is behind, in records and in time.
-//! - [`Membership`]: which partitions are a group member's now, by either of Kafka's group protocols.
-//! - [`ShareConsumer`]: records from a share group, locked until they are accepted, released or rejected.
-//! - [`ClientConfig`]: `-X key=value` by Kafka's Java names and librdkafka's synonyms.
+//! - [`Connection`]: one socket, with pipelined requests and bounded response sizes.
+//! - [`Cluster`]: bootstrap, metadata, leader lookup and retries.
+//! - [`Producer`]: ordered, idempotent and transactional writes, with a delivery report for every record.
+//! - [`Consumer`]: ordered reads of assigned partitions, up to exact end offsets.
+//! - [`Position`]: consumer lag, in offsets and in time.
+//! - [`Membership`]: consumer group membership, with the classic or the consumer (KIP-848) protocol.
+//! - [`ShareConsumer`]: share group consumption, with records locked until they are acknowledged.
+//! - [`ClientConfig`]: `-X key=value`, with the property names of the Java clients and librdkafka.
 //!
-//! The client promises: a call ends (every wait has a deadline), an answer is never taken for another
-//! request's, and what a broker claims about sizes is not believed before the bytes are there.
+//! Every wait has a deadline, a response is never matched to the wrong request, and no size claimed by a broker is
+//! trusted before the bytes have arrived.
 
 mod address;
 mod cluster;

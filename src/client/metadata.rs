@@ -1,4 +1,4 @@
-//! What a cluster says about itself: brokers, topics, leaders. Immutable once read.
+//! Immutable cluster metadata: brokers, topics and partition leaders.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +9,15 @@ use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataReques
 use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseTopic};
 use klamm_types::{BrokerId, LeaderEpoch, Uuid};
 
-/// Which topics to ask about.
+/// The topics to request metadata for.
 #[derive(Debug, Clone, Copy)]
 pub enum Topics<'a> {
     All,
-    /// None: brokers and controller alone.
+    /// Only the brokers and the controller.
     None,
-    /// These; where `create` is set the broker may create those that are missing.
+    /// With `create`, the broker may auto-create missing topics.
     Named {
         names: &'a [&'a str],
-        /// Whether they may be created.
         create: bool,
     },
 }
@@ -39,63 +38,54 @@ fn named(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
 }
 
-/// One answer of one broker.
+/// The contents of one Metadata response.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterMetadata {
-    /// The cluster's id, where brokers tell it.
+    /// `None` from old brokers.
     pub cluster_id: Option<String>,
-    /// Where to send what only the controller may decide; with KRaft any broker, which forwards.
+    /// The broker to send controller requests to. With KRaft it is any broker, which forwards them.
     pub controller: Option<BrokerId>,
     pub brokers: BTreeMap<BrokerId, BrokerMetadata>,
-    /// The topics asked about.
+    /// The requested topics.
     pub topics: BTreeMap<String, Arc<TopicMetadata>>,
 }
 
-/// One broker.
 #[derive(Debug, Clone)]
 pub struct BrokerMetadata {
-    /// The host as the broker says it.
     pub host: String,
-    /// The port as the broker says it.
     pub port: i32,
-    /// Where it is connected to; `None` where host and port make no address.
+    /// `None` if host and port are not a valid address.
     pub address: Option<Address>,
     /// Its `broker.rack`.
     pub rack: Option<String>,
 }
 
-/// One topic, or why there is none.
+/// A topic's metadata, or its error.
 #[derive(Debug, Clone)]
 pub struct TopicMetadata {
     pub name: String,
-    /// Its id; zero from brokers that have none.
+    /// Zero from brokers without topic ids.
     pub id: Uuid,
-    /// Why it cannot be used.
     pub error: ErrorCode,
-    /// Kafka's own.
     pub is_internal: bool,
-    /// By partition number: `partitions[n].partition == n`, as long as no partition is missing.
+    /// Sorted by partition number.
     pub partitions: Vec<PartitionMetadata>,
 }
 
-/// One partition.
 #[derive(Debug, Clone)]
 pub struct PartitionMetadata {
     pub partition: i32,
-    /// Why it cannot be used.
     pub error: ErrorCode,
     pub leader: Option<BrokerId>,
-    /// The leader's epoch; unknown from old brokers.
+    /// Unknown from old brokers.
     pub leader_epoch: LeaderEpoch,
     pub replicas: Vec<BrokerId>,
-    /// Who keeps it in sync.
     pub in_sync: Vec<BrokerId>,
-    /// Whose copy is offline.
+    /// The offline replicas.
     pub offline: Vec<BrokerId>,
 }
 
 impl ClusterMetadata {
-    /// Reads a broker's answer.
     #[must_use]
     pub fn new(response: &MetadataResponse) -> Self {
         let brokers = response.brokers.iter().map(|broker| {
@@ -145,7 +135,6 @@ impl TopicMetadata {
         })
     }
 
-    /// One partition's metadata, where it exists.
     #[must_use]
     pub fn partition(&self, partition: i32) -> Option<&PartitionMetadata> {
         let at = self.partitions.binary_search_by_key(&partition, |p| p.partition).ok()?;

@@ -1,4 +1,4 @@
-//! How patient a client is, and who it says it is.
+//! The client id, timeouts and backoff.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,31 +11,30 @@ use klamm_types::{Clock, SystemClock};
 
 use crate::error::ClientError;
 
-/// What every connection and cluster needs to know. `ClientOptions::default()` is what Kafka's clients do.
+/// Options for all connections to a cluster.
 #[derive(Clone)]
 pub struct ClientOptions {
-    /// `client.id`: what the broker logs and meters by.
+    /// `client.id`, which brokers use in logs and quotas.
     pub client_id: String,
-    /// How long the first broker may take to be found.
+    /// The timeout for reaching the first broker.
     pub bootstrap_timeout: Duration,
-    /// How long one address may take to be connected to, until its ApiVersions are known.
+    /// The timeout for connecting to one address, including the ApiVersions exchange.
     pub connect_timeout: Duration,
-    /// How long a request may take.
     pub request_timeout: Duration,
-    /// How long a broker may be silent before another one is asked what has become of it.
+    /// How long a broker may be unresponsive before the client checks with another whether it was fenced.
     pub patience: Duration,
     pub backoff: Backoff,
-    /// How long a whole call with its retries may take.
+    /// The timeout of a call including its retries.
     pub api_timeout: Duration,
-    /// How long it waits for a partition that has no leader, where that is less.
+    /// How long to wait for a leaderless partition, if less than `api_timeout`.
     pub leader_timeout: Option<Duration>,
-    /// The largest answer that is taken.
+    /// The maximum size of a response.
     pub receive_bytes_max: usize,
-    /// What brokers are shown that ask for a login.
+    /// The SASL credentials.
     pub login: Option<Arc<Login>>,
-    /// Metadata older than this is asked for again.
+    /// `metadata.max.age.ms`.
     pub metadata_age_max: Duration,
-    /// How connections are encrypted, if they are: [`crate::ClientConfig::secure`] sets it.
+    /// Set by [`crate::ClientConfig::secure`].
     pub tls: Option<Arc<TlsClient>>,
     pub clock: Arc<dyn Clock>,
 }
@@ -61,7 +60,7 @@ impl Default for ClientOptions {
 }
 
 impl ClientOptions {
-    /// Lets nothing wait for longer than `limit`.
+    /// Caps every timeout at `limit`.
     pub fn limit(&mut self, limit: Duration) {
         let limit = limit.max(Duration::from_millis(1));
         for timeout in [
@@ -72,11 +71,11 @@ impl ClientOptions {
         ] {
             *timeout = limit.min(*timeout);
         }
-        // One that is silent leaves the others their share.
+        // Leave time to try another broker if one is unresponsive.
         self.patience = self.patience.min(limit / 2);
     }
 
-    /// How long a call is repeated that fails like this.
+    /// How long to retry a call that fails with `error`.
     #[must_use]
     pub fn timeout_after(&self, error: &ClientError) -> Duration {
         match error.code() {
@@ -87,7 +86,6 @@ impl ClientOptions {
         }
     }
 
-    /// What one of its connections needs to know.
     pub(crate) fn connection_options(&self) -> ConnectionOptions {
         ConnectionOptions {
             client_id: self.client_id.as_str().into(),
@@ -112,7 +110,7 @@ impl fmt::Debug for ClientOptions {
     }
 }
 
-/// Pauses that double from `first` to `max`.
+/// Exponential backoff from `first` to `max`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Backoff {
     /// `retry.backoff.ms`.
@@ -128,7 +126,7 @@ impl Default for Backoff {
 }
 
 impl Backoff {
-    /// The pause after `failures` failures in a row (the first is 1).
+    /// The delay after `failures` consecutive failures, counted from 1.
     #[must_use]
     pub fn after(&self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(20);

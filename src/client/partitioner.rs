@@ -1,8 +1,8 @@
-//! Which partition a record goes to, so that each key stays where other clients put it.
+//! Partitioners that map keys to the same partitions as other clients do.
 
 use std::str::FromStr;
 
-/// How a record without a partition of its own finds one.
+/// How to choose the partition of a record that does not specify one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Partitioner {
     /// Java's default: keys by murmur2, records without a key stick to a partition per batch.
@@ -10,14 +10,14 @@ pub enum Partitioner {
     Murmur2,
     /// librdkafka's `consistent`: keys by CRC-32, records without a key stick to a partition per batch.
     Crc32,
-    /// Any partition, record by record, whatever the key.
+    /// A random partition for each record, ignoring the key.
     Random,
-    /// One partition after the other, record by record, whatever the key.
+    /// The next partition for each record, ignoring the key.
     RoundRobin,
 }
 
 impl Partitioner {
-    /// Every name of the command line.
+    /// The names accepted on the command line.
     pub const NAMES: [&'static str; 4] = ["murmur2", "crc32", "random", "round-robin"];
 }
 
@@ -35,7 +35,7 @@ impl FromStr for Partitioner {
     }
 }
 
-/// Draws partitions for one topic. Not shared: each producer has its own.
+/// One producer's partitioning state for one topic.
 #[derive(Debug)]
 pub(crate) struct PartitionChooser {
     partitioner: Partitioner,
@@ -45,14 +45,14 @@ pub(crate) struct PartitionChooser {
 }
 
 impl PartitionChooser {
-    /// `seed` decides where sticky and random draws begin.
+    /// `seed` initializes the sticky and random choices.
     pub(crate) fn new(partitioner: Partitioner, seed: u64) -> Self {
         let random = Random(seed | 1);
         Self { partitioner, random, next: 0, sticky: None }
     }
 
-    /// The partition of a record, among `count` (above 0) of which `usable` says whether one has a leader.
-    /// Keys hash over all partitions, usable or not: where a key belongs does not change with the weather.
+    /// Chooses one of `count` partitions, which must be positive. `usable` says whether a partition has a leader. Keys
+    /// hash over all partitions, usable or not, so that a key's partition does not depend on availability.
     pub(crate) fn partition(
         &mut self,
         key: Option<&[u8]>,
@@ -79,12 +79,12 @@ impl PartitionChooser {
         }
     }
 
-    /// Whether such records stay with a partition until its batch is full.
+    /// Whether records with this key stay on one partition until its batch is full.
     pub(crate) fn is_sticky(&self, key: Option<&[u8]>) -> bool {
         key.is_none() && matches!(self.partitioner, Partitioner::Murmur2 | Partitioner::Crc32)
     }
 
-    /// A batch is full: records without a key move on to another partition.
+    /// Switches the sticky partition.
     pub(crate) fn batch_is_full(&mut self, count: usize, usable: impl Fn(usize) -> bool) {
         let Some(old) = self.sticky else { return };
         let chosen = self.random_usable(count, &usable);
@@ -98,7 +98,7 @@ impl PartitionChooser {
     }
 }
 
-/// xorshift64*: spreads load, keeps no secrets.
+/// xorshift64*; not cryptographically secure.
 #[derive(Debug)]
 struct Random(u64);
 
@@ -133,7 +133,7 @@ pub fn murmur2(bytes: &[u8]) -> i32 {
     (hash ^ hash >> 15) as i32
 }
 
-/// CRC-32 as zlib's.
+/// CRC-32 as in zlib.
 fn crc32(bytes: &[u8]) -> u32 {
     let mut crc = flate2::Crc::new();
     crc.update(bytes);

@@ -1,5 +1,5 @@
-//! The table of client properties: every name of Kafka's Java clients and of librdkafka that a user may
-//! bring along, and what it means here. Those for security stand in a table of their own, [`crate::security`].
+//! The table of client properties: every name from Kafka's Java clients and librdkafka that a user may bring, and its
+//! effect. Security and SASL properties are in [`crate::security`] and [`crate::sasl`].
 
 use std::time::Duration;
 
@@ -9,15 +9,13 @@ use crate::config::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetRes
 use crate::membership::Assignor;
 use crate::partitioner::Partitioner;
 
-/// What a property does.
 pub(crate) enum Property {
-    /// It sets something.
     Sets(fn(&mut ClientConfig, &str) -> Result<(), String>),
-    /// It sets something that only a member of a consumer group has.
+    /// Applies only to members of a consumer group.
     SetsInGroups(fn(&mut ClientConfig, &str) -> Result<(), String>),
-    /// It is accepted and does nothing, for this reason.
+    /// Accepted with a warning that gives this reason.
     Ignored(&'static str),
-    /// It would change what is promised, and klamm cannot do it.
+    /// Rejected, because ignoring it would change a guarantee.
     Unsupported(&'static str),
 }
 
@@ -30,7 +28,7 @@ const SYSTEM_SOCKETS: &str = "the system's socket settings are used";
 const OTHER_CLIENT_INTERNALS: &str = "it tunes the internals of another client";
 const BYTES_BOUND: &str = "klamm limits its buffers in bytes; use buffer.memory";
 
-/// Those without a file of their own: the names that mean the same, Java's first, and the meaning.
+/// Each row has the synonymous names, Java's first, and their effect.
 pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["client.id"], Sets(|c, v| set(&mut c.client.client_id, v))),
     (
@@ -257,7 +255,7 @@ fn millis(text: &str) -> Result<Duration, String> {
     Duration::try_from_secs_f64(millis / 1e3).map_err(|_| "expected a number of milliseconds".to_owned())
 }
 
-/// `true` or `false`, in librdkafka's words too.
+/// Parses a boolean, including librdkafka's spellings.
 pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "1" | "yes" | "on" => Ok(true),
@@ -266,7 +264,6 @@ pub(crate) fn boolean(text: &str) -> Result<bool, String> {
     }
 }
 
-/// `acks` as the property and the flag take it.
 pub(crate) fn acks(text: &str) -> Result<Acks, String> {
     match text {
         "0" | "none" => Ok(Acks::None),
@@ -276,7 +273,6 @@ pub(crate) fn acks(text: &str) -> Result<Acks, String> {
     }
 }
 
-/// A codec by Kafka's name.
 pub(crate) fn codec(text: &str) -> Result<Codec, String> {
     Codec::from_name(text).ok_or_else(|| "expected none, gzip, snappy, lz4 or zstd".to_owned())
 }
@@ -322,7 +318,7 @@ fn assignors(text: &str) -> Result<Vec<Assignor>, String> {
     })
 }
 
-/// Nothing is no name.
+/// An empty value means unset.
 #[allow(clippy::unnecessary_wraps, reason = "all parsers in the table have the same signature")]
 fn name(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))

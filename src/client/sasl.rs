@@ -1,4 +1,4 @@
-//! The properties of logins: as whom, and with which password or token.
+//! The SASL client properties: mechanism, user name, and password or token.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,10 +17,9 @@ const KERBEROS: &str = "klamm does not support Kerberos (GSSAPI)";
 const NO_TOKEN_REFRESH: &str = "klamm reads tokens from a file and does not refresh them";
 const MECHANISMS: &str = "expected SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER";
 
-/// How long a token lives that nobody signs: Kafka's default.
+/// Kafka's default lifetime of an unsecured token.
 const UNSECURED_LIFETIME: Duration = Duration::from_secs(3_600);
 
-/// What was set.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SaslOptions {
     mechanism: Option<Mechanism>,
@@ -29,7 +28,7 @@ pub(crate) struct SaslOptions {
     password: Option<Secret>,
     token_file: Option<PathBuf>,
     is_unsecured: bool,
-    /// librdkafka's words for a token that nobody signs.
+    /// `sasl.oauthbearer.config`, librdkafka's description of an unsecured token.
     unsecured: String,
     extensions: Vec<(String, String)>,
 }
@@ -96,7 +95,7 @@ fn mechanism(text: &str) -> Result<Mechanism, String> {
     })
 }
 
-/// Nothing is no text.
+/// An empty value means unset.
 #[allow(clippy::unnecessary_wraps, reason = "all parsers in the table have the same signature")]
 fn text(text: &str) -> Result<Option<String>, String> {
     Ok((!text.is_empty()).then(|| text.to_owned()))
@@ -109,7 +108,7 @@ fn token_file(url: &str) -> Result<Option<PathBuf>, String> {
     }
 }
 
-/// `KEY=VALUE` between separators.
+/// Parses a list of `KEY=VALUE`.
 fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
     let entries = text.split(separator).map(str::trim).filter(|entry| !entry.is_empty());
     let pair = |entry: &str| {
@@ -120,7 +119,8 @@ fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
 }
 
 impl ClientConfig {
-    /// Has connections log in with a name and a password from now on, by the mechanism that is set, or SCRAM.
+    /// Authenticates new connections with a user name and password, using the configured password mechanism or else
+    /// SCRAM-SHA-512.
     pub fn log_in_as(&mut self, name: &str, password: &str) -> Result<(), ConfigError> {
         if self.login.mechanism.is_none_or(|mechanism| mechanism == Mechanism::OAuthBearer) {
             self.login.mechanism = Mechanism::from_name("SCRAM-SHA-512");
@@ -134,15 +134,11 @@ impl ClientConfig {
 }
 
 impl SaslOptions {
-    /// Whether anything says who logs in.
     pub(crate) fn has_credentials(&self) -> bool {
         self.username.is_some() || !self.jaas.is_empty()
     }
 
-    /// What brokers are to be shown.
-    ///
-    /// # Errors
-    /// [`ConfigError::Conflict`] where something is missing.
+    /// Builds the credentials. Fails if a required property is missing.
     pub(crate) fn login(&self) -> Result<Login, ConfigError> {
         self.resolve().map_err(|why| ConfigError::Conflict(why.to_owned()))
     }
@@ -181,7 +177,7 @@ impl SaslOptions {
         if let Some(path) = &self.token_file {
             return Ok(Login::TokenFile { path: path.clone(), extensions: self.extensions.clone() });
         }
-        // Java's words for a token that nobody signs, and librdkafka's.
+        // An unsecured token is described by Java's JAAS options or by librdkafka's property.
         let from_jaas = line.map(|line| {
             let claims = line.prefixed("unsecuredLoginStringClaim_").collect();
             let seconds = line.option("unsecuredLoginLifetimeSeconds").map(|value| value.reveal().to_owned());

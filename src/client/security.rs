@@ -1,5 +1,4 @@
-//! Client properties for security, by the names of Kafka's Java clients and of librdkafka, and what connections need
-//! of them.
+//! The `security.protocol` and TLS client properties, with the names of Kafka's Java clients and of librdkafka.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,7 +13,7 @@ use crate::properties::boolean;
 
 const BUILT_IN_TLS: &str = "klamm uses its built-in TLS implementation";
 
-/// What was set, by Java's names.
+/// The configured values, keyed by their Java names.
 #[derive(Clone, Default)]
 pub(crate) struct SecurityOptions {
     protocol: Option<SecurityProtocol>,
@@ -22,7 +21,7 @@ pub(crate) struct SecurityOptions {
     skips_verification: bool,
 }
 
-/// Values may be secrets.
+/// Omits the values, which may be secrets.
 impl fmt::Debug for SecurityOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SecurityOptions")
@@ -42,7 +41,7 @@ macro_rules! ssl {
     };
 }
 
-/// The names that mean the same, Java's first, and the meaning.
+/// Each row has the synonymous names, Java's first, and their effect.
 pub(crate) const SECURITY_PROPERTIES: &[(&[&str], Property)] = &[
     (&["security.protocol"], Sets(|c, v| protocol(v).map(|p| c.security.protocol = Some(p)))),
     (&["ssl.truststore.location", "ssl.ca.location"], ssl!("ssl.truststore.location")),
@@ -62,7 +61,7 @@ pub(crate) const SECURITY_PROPERTIES: &[(&[&str], Property)] = &[
     (
         &["ssl.endpoint.identification.algorithm"],
         Sets(|c, v| {
-            // librdkafka's word for nothing.
+            // librdkafka uses "none" where Java uses an empty value.
             let value = if v.eq_ignore_ascii_case("none") { "" } else { v };
             c.security.texts.insert("ssl.endpoint.identification.algorithm", value.to_owned());
             Ok(())
@@ -96,11 +95,8 @@ fn protocol(text: &str) -> Result<SecurityProtocol, String> {
 }
 
 impl ClientConfig {
-    /// Makes what connections need of the properties for security, and reads the files that these name. What is
-    /// returned is to be told.
-    ///
-    /// # Errors
-    /// [`ConfigError::Conflict`]: properties that do not go together, or a file that cannot be used.
+    /// Builds the TLS client and SASL credentials from the properties, reading the files that they name. Returns
+    /// warnings about properties that have no effect.
     pub fn secure(&mut self) -> Result<Vec<String>, ConfigError> {
         let protocol = self.security.protocol.unwrap_or(SecurityProtocol::Plaintext);
         let idle = |name: &str| format!("{name} has no effect: security.protocol is {}", protocol.name());
@@ -122,7 +118,7 @@ impl ClientConfig {
 }
 
 impl ClientConfig {
-    /// TLS for others than brokers, by the same properties, whatever `security.protocol` says of brokers.
+    /// A TLS client for HTTPS, built from the same properties regardless of `security.protocol`.
     pub fn tls_for_others(&self) -> Result<Arc<TlsClient>, ConfigError> {
         let client = TlsClient::new(&self.security.tls()?, &|path| std::fs::read(path));
         client.map(Arc::new).map_err(|error| ConfigError::Conflict(error.to_string()))
@@ -137,7 +133,7 @@ impl SecurityOptions {
         let file = |key: &str| {
             self.texts.get(key).filter(|path| !path.is_empty()).map(|path| Source::File(path.into()))
         };
-        // librdkafka has a file for each.
+        // librdkafka has separate files for the certificate and the key.
         match (file("ssl.certificate.location"), file("ssl.key.location")) {
             (None, None) => {}
             (Some(certificates), Some(key)) => {

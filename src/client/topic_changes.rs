@@ -1,5 +1,5 @@
-//! Requests that create and delete partitions. What the controller puts off because the client's quota is used up
-//! (`controller_mutation_rate`) is asked for again once there is some of it, as by Kafka's admin client.
+//! Requests that create or delete partitions. As in Kafka's admin client, topics that are throttled by the
+//! `controller_mutation_rate` quota are retried after the throttle time.
 
 use std::time::Duration;
 
@@ -13,22 +13,21 @@ use crate::cluster::Cluster;
 use crate::controller::ControllerResponse;
 use crate::error::ClientError;
 
-/// A request that changes topics, each of which is answered by itself.
+/// A request that changes topics and has a separate result for each.
 pub trait TopicChange: Request<Response: ControllerResponse> {
-    /// Asks for these topics alone.
+    /// Restricts the request to these topics.
     fn retain_topics(&mut self, names: &[Str]);
 
-    /// The topics that are put off.
+    /// The topics that failed with THROTTLING_QUOTA_EXCEEDED.
     fn throttled(response: &Self::Response) -> Vec<Str>;
 
-    /// For how long.
     fn throttle_time(response: &Self::Response) -> Duration;
 
-    /// Puts `later` in the place of what was answered about its topics before.
+    /// Replaces the results in `response` with those in `later`.
     fn update(response: &mut Self::Response, later: Self::Response);
 }
 
-/// One row a request: how it keeps the topics of these names, and where its answer has the results.
+/// Implements the trait from one row for each request: how to filter its topics, and the response's results field.
 macro_rules! topic_changes {
     ($($request:ty: |$this:ident, $is_retained:ident| $retain_topics:expr, $results:ident;)*) => {
         $(impl TopicChange for $request {
@@ -70,8 +69,8 @@ topic_changes! {
 }
 
 impl Cluster {
-    /// As [`Cluster::controller_versioned`], and again for topics that are put off. What is still put off when
-    /// [`crate::ClientOptions::api_timeout`] is up, or would be, is so in the answer.
+    /// Sends the request to the controller and retries throttled topics. Topics that cannot be retried within
+    /// [`crate::ClientOptions::api_timeout`] keep their error in the response.
     pub async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,
@@ -109,7 +108,7 @@ mod tests {
     use crate::ClientOptions;
     use crate::fake::{Asked, Fake};
 
-    /// Takes the first topic of each request and puts off the others for `throttle_time_ms`.
+    /// Accepts the first topic of each request and throttles the others for `throttle_time_ms`.
     async fn create(throttle_time_ms: i32) -> (Vec<(String, i16)>, Vec<usize>) {
         let asked_for = Arc::<Mutex<Vec<usize>>>::default();
         let seen = Arc::clone(&asked_for);

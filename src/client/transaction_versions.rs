@@ -1,10 +1,9 @@
-//! How clients write in transactions depends on the level of one feature of the cluster: which, and the versions below it.
+//! The `transaction.version` feature, and the API versions that clients use below level 2.
 
-/// The feature.
 pub const FEATURE: &str = "transaction.version";
-/// From this level on every transaction has an epoch of its own, and brokers tell the coordinator of new partitions.
+/// From this level, each transaction has its own epoch and brokers add partitions to it.
 pub const IMPLICIT_FROM: i16 = 2;
-/// The last AddPartitionsToTxn that clients use; the later ones are for brokers.
+/// The last AddPartitionsToTxn version for clients; later versions are for brokers.
 pub const ADD_PARTITIONS_MAX: i16 = 3;
-/// The last EndTxn below that level.
+/// The last EndTxn version to use below [`IMPLICIT_FROM`].
 pub const END_EXPLICIT_MAX: i16 = 4;

@@ -1,4 +1,4 @@
-//! One file of batches, dumped: its batches, their records, and what is damaged among them.
+//! Dumps one file of record batches, and reports damage in it.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::Omission;
 
-/// Dumps `target`. The files that are `following` it may have the markers of its transactions.
+/// Dumps `target`. The `following` files may contain the markers of its transactions.
 pub(super) fn log(
     dump: &mut Dump<'_>,
     target: &Target,
@@ -76,7 +76,7 @@ pub(super) fn log(
     Ok(())
 }
 
-/// Where to begin for the first offset that is asked for: by the index beside the log, if the log agrees with it.
+/// The file position to start from for `--from`, taken from the offset index if the log confirms the entry.
 fn first_position(dump: &Dump<'_>, target: &Target, file: &Arc<dyn DiskFile>) -> u64 {
     let find = || {
         let (base, first) = (target.segment()?, dump.range.first_offset()?);
@@ -97,7 +97,7 @@ struct Log<'a, 'o> {
     coverage: &'a Coverage,
     order: Order,
     seen: LogSummary,
-    /// It has offsets that another log of its folder has too.
+    /// Whether an overlap with another segment of the directory has been reported.
     has_repeats: bool,
 }
 
@@ -107,7 +107,7 @@ impl Log<'_, '_> {
         self.dump.damage(format_args!("{}: {what}", self.target));
     }
 
-    /// Counts what a restore leaves out; false where the dump is none, and shows everything.
+    /// Counts what is skipped in restore mode. Returns false outside that mode, where nothing is skipped.
     fn omit(&mut self, why: Omission, count: u64) -> bool {
         self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
     }
@@ -141,7 +141,7 @@ impl Log<'_, '_> {
         }
         if !is_valid && let Err(error) = batch.check_crc() {
             self.damage(format_args!("position {position}: {error}"));
-            // The count may be as wrong as anything in the header.
+            // The record count of a corrupt batch cannot be trusted.
             let count =
                 batch.header.record_count.clamp(1, i32::try_from(batch.bytes.len()).unwrap_or(i32::MAX));
             if is_wanted && self.omit(Omission::Corrupt, count.unsigned_abs().into()) {
@@ -177,7 +177,7 @@ impl Log<'_, '_> {
         Ok(Ok(()))
     }
 
-    /// Compares the offsets of an intact batch with those before it; true where another log of the folder had them.
+    /// Checks the offsets of an intact batch against earlier ones. Returns true if another segment already had them.
     fn check_offsets(&mut self, position: u64, batch: &BatchRef<'_>) -> bool {
         let base = batch.header.base_offset;
         self.seen.batch(&batch.header);
@@ -201,7 +201,7 @@ impl Log<'_, '_> {
         let offset = record.offset;
         let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose() {
             Ok(decoded) => decoded.unwrap_or_default(),
-            // It is shown as it is.
+            // Show the record undecoded.
             Err(why) => {
                 dump.failed(format_args!("{target}: offset {offset}: {why}"));
                 Decoded::default()
@@ -256,7 +256,7 @@ impl Log<'_, '_> {
     }
 }
 
-/// The offsets of one log, in the order in which they come by.
+/// Checks the order of the offsets in one log.
 #[derive(Default)]
 struct Order {
     last_of_batch: Option<Offset>,
@@ -265,7 +265,7 @@ struct Order {
 }
 
 impl Order {
-    /// Notes a batch; the offset that it should come after, where it does not.
+    /// Records a batch. If it is out of order, returns the preceding offset.
     fn batch(&mut self, batch: &BatchRef<'_>) -> Option<Offset> {
         let last = self.last_of_batch.replace(batch.header.last_offset());
         last.filter(|&last| batch.header.base_offset <= last)
@@ -276,7 +276,7 @@ impl Order {
         self.gaps.extend(last.filter(|last| last.next() != offset).map(|last| (last, offset)));
     }
 
-    /// Says where offsets are missing: cleaning leaves such gaps, and so does loss.
+    /// Reports offset gaps, which can result from compaction or from data loss.
     fn report(&self, target: &Target, output: &mut Output) {
         if self.gaps.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! Whether the logs that were dumped are all there should be. A missing, emptied or shortened segment has no damage
-//! in its own bytes: it shows only in the offsets of its neighbours, in indexes that are left, and in checkpoints.
+//! Detects missing data. A missing, emptied or truncated segment has no corrupt bytes: it shows only in the offsets of
+//! neighboring segments, in leftover indexes and in checkpoints.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,24 +23,22 @@ use crate::verify::metadata;
 
 const RESTORE: &str = "restore them from a backup or another replica";
 
-/// What was seen in one log.
 #[derive(Debug, Default)]
 pub(super) struct LogSummary {
     offsets: Runs,
     shows_compaction: bool,
-    /// Compaction leaves no such record.
+    /// Compaction never leaves such a record.
     pub(super) has_record_without_key: bool,
     pub(super) is_damaged: bool,
 }
 
 impl LogSummary {
-    /// Notes an intact batch.
     pub(super) fn batch(&mut self, header: &BatchHeader) {
         self.offsets.add(header.base_offset..header.next_offset());
         self.shows_compaction |= Compaction::shows_in(header);
     }
 
-    /// Notes an intact message of an old format, of which only the last offset is known.
+    /// Records an intact legacy message, of which only the last offset is known.
     pub(super) fn legacy(&mut self, base: Offset, last: Offset) {
         self.offsets.add(self.offsets.end().unwrap_or(base)..last.next());
     }
@@ -51,14 +49,13 @@ pub(super) struct Coverage {
     folders: BTreeMap<PathBuf, SegmentDirectory>,
 }
 
-/// A folder of segments.
 #[derive(Debug, Default)]
 pub(super) struct SegmentDirectory {
-    /// The base offsets of its logs, dumped or not.
+    /// The base offsets of all its logs, including those not dumped.
     logs: BTreeSet<Offset>,
     /// The base offsets of its indexes.
     indexes: BTreeSet<Offset>,
-    /// Files of other names, which were not dumped.
+    /// Files with unrecognized names that were not dumped.
     others: BTreeSet<PathBuf>,
     dumped: BTreeMap<Offset, LogSummary>,
     offsets: Runs,
@@ -83,12 +80,12 @@ impl SegmentDirectory {
         folder
     }
 
-    /// The base offsets of the logs behind that of `base`.
+    /// The base offsets of the logs after `base`.
     pub(super) fn logs_after(&self, base: Offset) -> impl Iterator<Item = Offset> {
         self.logs.range(base..).copied().filter(move |next| *next > base)
     }
 
-    /// Whether a log other than that of `base` has had all offsets of this batch.
+    /// Whether a log other than `base` already contained all offsets of this batch.
     pub(super) fn has_had(&self, base: Offset, header: &BatchHeader) -> bool {
         self.offsets.contains(&(header.base_offset..header.next_offset())) && !self.dumped.contains_key(&base)
     }
@@ -99,7 +96,7 @@ impl SegmentDirectory {
 }
 
 impl Coverage {
-    /// Nothing is dumped yet of `targets`, some of which were found in the folders `listed`.
+    /// `listed` are the directories that were expanded to find `targets`.
     pub(super) fn new(disk: Arc<dyn Disk>, listed: &[PathBuf], targets: &[Target]) -> Self {
         let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::folder);
         let mut folders = BTreeMap::new();
@@ -112,19 +109,19 @@ impl Coverage {
         Self { disk, folders }
     }
 
-    /// The folder of a segment that has its own name, and its base offset.
+    /// The directory and base offset of a segment that has its original name.
     pub(super) fn folder_of(&self, target: &Target) -> Option<(&SegmentDirectory, Offset)> {
         self.folders.get(target.folder()).zip(target.segment())
     }
 
-    /// Whether it is the last segment of a partition in a log directory that is in use.
+    /// Whether this is the active segment of a partition in a log directory that is in use.
     pub(super) fn is_active(&self, target: &Target) -> bool {
         let is_last = self.folder_of(target).is_some_and(|(folder, base)| folder.logs.last() == Some(&base));
         is_last
             && state_of(&*self.disk, &target.folder().join("..")).is_ok_and(|state| state == State::Running)
     }
 
-    /// Whether the log directory around a segment says that its topic is compacted.
+    /// Whether the enclosing log directory shows that the segment's topic is compacted.
     pub(super) fn is_compacted(&self, target: &Target) -> bool {
         let directory = Directory::read(&self.disk, &target.folder().join(".."));
         let (facts, known) =
@@ -132,7 +129,7 @@ impl Coverage {
         Compaction::of(target.partition.as_ref(), facts, known).is_compacted == Some(true)
     }
 
-    /// Takes what was seen in a log that was read to its end.
+    /// Adds the summary of a log that was read to its end.
     pub(super) fn add(&mut self, target: &Target, mut seen: LogSummary) {
         let Some((folder, base)) = self.folders.get_mut(target.folder()).zip(target.segment()) else {
             return;
@@ -141,7 +138,7 @@ impl Coverage {
         folder.dumped.insert(base, seen);
     }
 
-    /// Says which of the `wanted` offsets are missing; true where that is damage.
+    /// Reports missing offsets within `wanted`. Returns true if that is damage.
     pub(super) fn report(&self, wanted: &Range<Offset>, output: &mut Output) -> bool {
         let mut directories: BTreeMap<PathBuf, Option<Directory>> = BTreeMap::new();
         let mut findings = Vec::new();
@@ -171,11 +168,10 @@ impl Coverage {
 
 type Finding = (Severity, String);
 
-/// A log directory.
 struct Directory {
     disk: Arc<dyn Disk>,
     facts: Facts,
-    /// The metadata log is read only where something seems to be missing.
+    /// The metadata log, read only if something appears to be missing.
     known: OnceCell<Option<Known>>,
 }
 
@@ -208,7 +204,7 @@ impl Directory {
     }
 }
 
-/// One folder, compared with what was dumped of it.
+/// Checks one directory of segments for missing offsets.
 struct Check<'a> {
     disk: &'a Arc<dyn Disk>,
     path: &'a Path,
@@ -222,7 +218,7 @@ impl Check<'_> {
     fn run(&self) -> Vec<Finding> {
         let (mut findings, mut reported) = (Vec::new(), Runs::default());
         let mut missing = self.gaps();
-        // In a directory that is in use, the folder's files change while they are read.
+        // If the log directory is in use, files change while they are read.
         let is_settled = self.folder.is_whole() && self.state() != State::Running;
         let start = if is_settled { self.start() } else { None };
         if is_settled {
@@ -245,7 +241,7 @@ impl Check<'_> {
         self.directory.map_or(State::Copy, |directory| directory.facts.state())
     }
 
-    /// How bad something is that a crash amid a deletion leaves too.
+    /// The severity of a finding that a crash during segment deletion can also cause.
     fn severity(&self) -> Severity {
         if self.state() == State::Unclean { Severity::Note } else { Severity::Damage }
     }
@@ -262,7 +258,7 @@ impl Check<'_> {
         offsets.start.max(self.wanted.start)..offsets.end.min(self.wanted.end)
     }
 
-    /// What is missing between the beginning of each dumped log and that of the next one in the folder.
+    /// The offsets missing between each dumped segment's base offset and the next segment.
     fn gaps(&self) -> Vec<(Severity, String, Range<Offset>)> {
         let Self { folder, .. } = self;
         let mut gaps = Vec::new();
@@ -283,7 +279,8 @@ impl Check<'_> {
         let is_never = compaction.is_compacted == Some(false)
             || (compaction.is_compacted.is_none()
                 && folder.dumped.values().any(|seen| seen.has_record_without_key));
-        // Where compaction is possible, a gap inside an undamaged log is a trace of it, and so is a log left empty.
+        // If the topic may be compacted, a gap inside an undamaged segment is evidence of compaction, as is an empty
+        // segment.
         let with_traces = gaps.iter().filter(|(base, next, _)| match next {
             None => !folder.dumped[base].is_damaged,
             Some(_) => compaction.is_compacted == Some(true) && self.size(*base, Suffix::Log) == 0,
@@ -301,7 +298,7 @@ impl Check<'_> {
             if is_empty && self.size(base, Suffix::TimeIndex) > 0 && self.state() != State::Running {
                 return Some((Severity::Damage, format!("{log} is empty, but its index is not"), gap));
             }
-            // One log alone has too few traces to tell by.
+            // A single segment has too little evidence to decide.
             if compaction.is_compacted.is_none() && !is_never && !folder.dumped.contains_key(&next) {
                 return None;
             }
@@ -313,14 +310,14 @@ impl Check<'_> {
         gaps.into_iter().filter_map(judge).collect()
     }
 
-    /// Where the log should begin. Retention moves the start of the first leader epoch with the log's.
+    /// The expected log start offset. Retention advances the start of the first leader epoch along with it.
     fn start(&self) -> Option<Offset> {
         let listed = self.directory.and_then(|it| it.facts.log_start(self.partition.as_ref()?));
         let epochs = LogReader::in_folder(Arc::clone(self.disk), &self.path.join(".")).leader_epochs();
         listed.max(epochs.ok().and_then(|epochs| Some(epochs.first()?.1)))
     }
 
-    /// What is missing before the first log and behind the last.
+    /// The offsets missing before the first segment and after the last.
     fn ends(&self, start: Option<Offset>) -> Vec<(Severity, String, Range<Offset>)> {
         let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
         let (folder, path) = (self.folder, self.path.display());
@@ -344,7 +341,7 @@ impl Check<'_> {
         missing
     }
 
-    /// An index that leads beyond the end of the last log: a power cut may have kept the one and not the other.
+    /// Detects an index entry beyond the end of the last segment. A power failure can persist one without the other.
     fn indexed_end(&self) -> Option<Finding> {
         let (&base, _) = self.folder.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
         let index = OffsetIndexFile::read(&**self.disk, &self.file(base, Suffix::OffsetIndex), base).ok()?;
@@ -359,7 +356,7 @@ impl Check<'_> {
         (last >= end && self.wanted.end > end).then_some((Severity::Note, what))
     }
 
-    /// Indexes without their log, and logs under other names, whose offsets no dumped log had.
+    /// Indexes without a log, and renamed logs, whose offsets are in no dumped segment.
     fn leftovers(&self, start: Offset, reported: &Runs) -> Vec<Finding> {
         let is_missed = |offset: Offset| {
             offset >= start

@@ -1,5 +1,5 @@
-//! What keys and values are, beyond bytes: text and numbers as Kafka's decoder classes print them, and the
-//! records of Kafka's own topics in their JSON form.
+//! Decodes keys and values: text and numbers as Kafka's decoder classes print them, and the records of internal topics
+//! as JSON.
 
 use std::borrow::Cow;
 
@@ -21,16 +21,15 @@ use serde_json::{Map, Value, json};
 
 use crate::dump_segment::java_text::java_text;
 
-/// The frame version that stands before a metadata record.
+/// The frame version that precedes a metadata record.
 const METADATA_FRAME_VERSION: u32 = 1;
 /// The record type of a classic group in `__consumer_offsets`.
 const GROUP_METADATA_TYPE: i16 = 2;
 
-/// How one key or value is printed.
+/// A decoded key or value.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Rendered<'a> {
     Text(Cow<'a, str>),
-    /// As Kafka's JSON form.
     Json(Value),
 }
 
@@ -43,7 +42,7 @@ impl Rendered<'_> {
 /// A decoder class of Kafka's tools, by its Java name or a short one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum DecoderClass {
-    /// UTF-8, with replacement characters for what is none.
+    /// UTF-8, with replacement characters for invalid bytes.
     #[default]
     Text,
     /// Four bytes, big-endian.
@@ -93,15 +92,14 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// What the records of a topic are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RecordDecoder {
-    /// An application's.
+    /// Application records.
     Plain {
         key: DecoderClass,
         value: DecoderClass,
     },
-    /// A coordinator's, by the family of its messages.
+    /// Coordinator records, identified by their message family.
     Coordinator {
         family: &'static str,
     },
@@ -109,16 +107,15 @@ pub(super) enum RecordDecoder {
     RemoteLogMetadata,
 }
 
-/// A record's key and value, decoded.
 pub(super) type Decoded<'a> = (Option<Rendered<'a>>, Option<Rendered<'a>>);
 
 impl RecordDecoder {
-    /// Whether it does no more than print bytes as text.
+    /// Whether it only prints bytes as text.
     pub(super) fn is_text(self) -> bool {
         self == Self::Plain { key: DecoderClass::Text, value: DecoderClass::Text }
     }
 
-    /// Decodes one record. What cannot be decoded is said in place of it, as Kafka does.
+    /// Decodes one record. As in Kafka's tool, a decoding error is printed in its place.
     pub(super) fn decode<'a>(
         self,
         offset: Offset,
@@ -165,7 +162,7 @@ fn broken(error: impl std::fmt::Display) -> CoordinatorFault {
     CoordinatorFault::Broken(error.to_string())
 }
 
-/// A key is a record type and a message, a value a version and a message; no value deletes the key.
+/// A key is a record type and a message; a value is a version and a message. A null value is a tombstone.
 fn coordinator_record(
     family: &'static str,
     key: Option<&[u8]>,
@@ -191,7 +188,7 @@ fn coordinator_record(
     Ok((Some(Rendered::Json(key)), Some(Rendered::Json(value))))
 }
 
-/// Kafka's tool has the name of a transaction's state where the record has its number.
+/// Kafka's tool prints the name of a transaction state instead of its number.
 fn name_status(status: &mut Value) {
     let number = status.as_i64().and_then(|number| i8::try_from(number).ok());
     if let Some(known) = number.and_then(Status::from_id) {
@@ -199,13 +196,13 @@ fn name_status(status: &mut Value) {
     }
 }
 
-/// The number that a key or value begins with, and what follows it.
+/// Splits off the leading int16 of a key or value.
 fn leading_i16(bytes: &[u8]) -> Result<(i16, Decoder), String> {
     let (number, rest) = bytes.split_first_chunk::<2>().ok_or("it is shorter than two bytes")?;
     Ok((i16::from_be_bytes(*number), Decoder::new(Bytes::copy_from_slice(rest))))
 }
 
-/// Members of consumer groups carry two more messages as bytes; where they can be read they are shown opened.
+/// Decodes the subscription and assignment bytes of consumer group members, if they are valid.
 fn open_members(group: &mut Value) {
     if group.get("protocolType").and_then(Value::as_str) != Some("consumer") {
         return;
@@ -222,7 +219,7 @@ fn open_field(member: &mut Map<String, Value>, name: &str, schema: &Schema) {
     let Some(field) = member.get_mut(name) else { return };
     let bytes = field.as_str().and_then(|text| base64::engine::general_purpose::STANDARD.decode(text).ok());
     let Some(Ok((version, mut rest))) = bytes.as_deref().map(leading_i16) else { return };
-    // Later versions only append: what is known of them is read as the highest known.
+    // Later versions only append fields, so decode them as the highest known version.
     if let Ok(opened) = schema.json(&mut rest, version.min(schema.highest)) {
         *field = opened;
     }
@@ -272,13 +269,12 @@ fn constant_name(name: &str) -> String {
     out
 }
 
-/// What a control record says.
 pub(super) enum Control {
-    /// The end of a transaction.
+    /// A transaction marker.
     End { marker: &'static str, coordinator_epoch: i32 },
-    /// A message of the quorum: its label in Kafka's line, and the message.
+    /// A KRaft control message, with its label in Kafka's output.
     Message { label: &'static str, json: Value },
-    /// A type of a later Kafka.
+    /// A type from a later Kafka version.
     Unknown { id: i16 },
 }
 

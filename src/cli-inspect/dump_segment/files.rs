@@ -1,4 +1,4 @@
-//! From paths to lines: reads each file by its kind, and keeps count of what is wrong.
+//! Dumps each file according to its type, and tracks damage and failures for the exit code.
 
 use std::fmt;
 use std::io;
@@ -28,15 +28,16 @@ use crate::dump_segment::targets::Discovered;
 use crate::dump_segment::text::KafkaLines;
 use crate::dump_segment::{batches, indexes};
 
-/// A batch that a broker took may inflate far: memory is taken for one record at a time.
+/// Generous, because a batch that a broker accepted can be very large when decompressed. Memory is allocated for one
+/// record at a time.
 pub(super) const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
-/// No small file of Kafka's is larger: a checkpoint has a line a partition.
+/// The size limit for checkpoints and other small files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// Below this a progress bar would only flicker.
 const PROGRESS_BYTES_MIN: u64 = 64 << 20;
 
-/// A bar over all that the logs among `targets` hold, where that is long work.
+/// A progress bar over all logs in `targets`, if they are large enough to need one.
 pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> Option<ProgressBar> {
     let logs = targets.iter().filter(|target| target.content.holds_batches());
     let total: u64 = logs.filter_map(|log| disk.stat(&log.path).ok()?).map(|stat| stat.len).sum();
@@ -51,28 +52,27 @@ pub(super) struct Dump<'o> {
     pub(super) verify_index_only: bool,
     pub(super) index_sanity_check: bool,
     pub(super) deep: bool,
-    /// A folder stands for its logs alone: entries of other files would pass for records.
+    /// Expand directories to their logs only, since entries of other files would be mistaken for records.
     only_batches: bool,
     pub(super) max_bytes: Option<u64>,
     pub(super) range: Range,
-    /// Reads records by their schemas.
+    /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
     /// `--where`.
     pub(super) conditions: Option<Conditions>,
-    /// Where records are printed without what tells good ones from bad ones.
+    /// Set in restore mode, where the output does not mark invalid or uncommitted records.
     pub(super) restore: Option<Restore>,
     pub(super) scratch: Scratch,
-    /// Only where stdout is no terminal: there the lines themselves show that it goes on.
+    /// Shown only if stdout is not a terminal, where the output itself shows progress.
     pub(super) progress: Option<ProgressBar>,
     is_damaged: bool,
     has_failed: bool,
 }
 
-/// How things are printed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OutputOptions {
     pub(super) json: bool,
-    /// Control characters are not escaped on a terminal either.
+    /// Do not escape control characters on a terminal.
     pub(super) raw: bool,
 }
 
@@ -211,7 +211,7 @@ impl<'o> Dump<'o> {
         Ok(())
     }
 
-    /// Checkpoints and properties: a line an entry.
+    /// Dumps a checkpoint or properties file, one line per entry.
     fn small_file(&mut self, target: &Target) -> Result<(), DumpError> {
         let bytes = self.small_bytes(target)?;
         match small_entries(target.content, &bytes) {
@@ -254,13 +254,13 @@ impl<'o> Dump<'o> {
     }
 }
 
-/// Why a file was not dumped to its end.
+/// Why a file was not dumped completely.
 pub(super) enum DumpError {
-    /// Stdout takes no more: the command ends.
+    /// Writing to stdout failed; the command ends.
     Output(io::Error),
-    /// `--where` cannot be decided for any record: the command ends.
+    /// `--where` cannot be evaluated for any record; the command ends.
     Condition(anyhow::Error),
-    /// The file cannot be read: the next one is dumped.
+    /// The file cannot be read; the command continues with the next one.
     File(io::Error),
 }
 
@@ -289,7 +289,7 @@ fn small_entries(content: Content, bytes: &[u8]) -> Result<Vec<SmallEntry>, Stri
             .into_iter()
             .map(|(epoch, start)| vec![number("epoch", epoch.0.into()), number("startOffset", start.0)])
             .collect(),
-        // The cleaner's checkpoint is made empty.
+        // The cleaner checkpoint is created empty.
         Content::Offsets if bytes.is_empty() => Vec::new(),
         Content::Offsets => checkpoint::parse_offsets(bytes)
             .map_err(wrong)?

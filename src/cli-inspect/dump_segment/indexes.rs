@@ -1,4 +1,4 @@
-//! Offset and time indexes, dumped and held against their logs as Kafka's tool does.
+//! Dumps offset and time indexes and checks them against their logs, as Kafka's tool does.
 
 use klamm_record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
 use klamm_storage::inspect::{
@@ -24,8 +24,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
     let mut log = open_log(dump, target, base);
     let mut mismatches = Vec::new();
     for (slot, entry) in index.entries.iter().enumerate() {
-        // No entry points at the beginning of its log: this one is the first zero of an index that was made and
-        // not yet written to.
+        // No real entry points to position 0, so this is the first zeroed entry of a preallocated index.
         let is_unwritten = entry.offset == base && entry.position == 0;
         if let Some(log) = log.as_mut().filter(|_| !is_unwritten) {
             let found = u64::try_from(entry.position).ok().and_then(|position| last_offset_at(log, position));
@@ -100,7 +99,7 @@ fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result
     Ok(())
 }
 
-/// The log of an index; without it the index is shown but not compared.
+/// Opens the log of an index. Without it, the index is printed but not checked.
 fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<BatchScan> {
     let path = target.path.with_file_name(file_name(base, Suffix::Log));
     match BatchScan::open(&*dump.disk, &path, 0, u64::MAX) {
@@ -120,13 +119,13 @@ fn last_offset_at(log: &mut BatchScan, position: u64) -> Option<Offset> {
     log.next().ok().flatten()?.last_offset().ok()
 }
 
-/// What the log has for an entry of the time index.
+/// What the log contains for a time index entry.
 enum TimeIndexMatch {
-    /// No batch at or behind the offset.
+    /// No batch at or after the offset.
     Nothing,
-    /// The batch that holds it ends with another offset.
+    /// The batch that contains the offset ends at this different offset.
     Other(Offset),
-    /// The batch that ends with it has this largest timestamp.
+    /// The maximum timestamp of the batch that ends at the offset.
     Batch(i64),
     /// That batch cannot be read.
     Broken(BatchError),
@@ -158,7 +157,7 @@ fn max_timestamp(raw: &RawBatch<'_>, scratch: &mut Scratch) -> Result<i64, Batch
     }
     let batch = raw.batch()?;
     if batch.header.record_count == 0 {
-        // The cleaner has taken its records. Kafka's tool calls its entry a mismatch, of Kafka's own logs, too.
+        // Compaction removed its records. Kafka's tool reports a false mismatch here, even for Kafka's own logs.
         return Ok(batch.header.max_timestamp_ms);
     }
     let mut records = batch.records(&LIMITS, scratch)?;
@@ -168,10 +167,10 @@ fn max_timestamp(raw: &RawBatch<'_>, scratch: &mut Scratch) -> Result<i64, Batch
     Ok(max_ms)
 }
 
-/// What is wrong with a time index, in the order in which Kafka's tool says it.
+/// The problems of a time index, in the order that Kafka's tool prints them.
 #[derive(Default)]
 struct Findings {
-    /// Where in the index the entry stands that is looked at.
+    /// The byte position of the current entry in the index.
     at: usize,
     mismatches: Vec<String>,
     out_of_order: Vec<String>,

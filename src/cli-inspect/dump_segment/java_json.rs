@@ -1,5 +1,5 @@
-//! JSON to the letter as Kafka's tools print it: no spaces, control characters escaped in upper-case hex, and
-//! floating point as Java writes it.
+//! Writes JSON exactly as Kafka's tools do: no spaces, control characters escaped in uppercase hex, and floating-point
+//! numbers in Java's format.
 
 use std::io::{self, Write};
 
@@ -29,7 +29,7 @@ impl Formatter for JavaFormatter {
     }
 }
 
-/// Writes `value` on one line, without its end.
+/// Writes `value` on one line, without a newline.
 pub(super) fn write(writer: &mut dyn Write, value: &Value) -> io::Result<()> {
     value.serialize(&mut Serializer::with_formatter(writer, JavaFormatter)).map_err(io::Error::from)
 }

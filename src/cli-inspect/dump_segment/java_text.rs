@@ -1,13 +1,13 @@
-//! Bytes as Java's `new String(bytes, UTF_8)` shows them: what Kafka's tool prints of keys and values.
+//! Decodes bytes as Java's `new String(bytes, UTF_8)` does, which is how Kafka's tool prints keys and values.
 //!
-//! Java and Rust replace what is no UTF-8 alike, but for encoded surrogates (`ED A0..BF`): Java takes such a
-//! sequence, two or three bytes long, for one character; Rust takes each byte for one.
+//! Java and Rust replace invalid UTF-8 identically, except for encoded surrogates (`ED A0..BF`): Java replaces the two-
+//! or three-byte sequence with one character, and Rust replaces each byte.
 
 use std::borrow::Cow;
 
 const REPLACEMENT: char = '\u{fffd}';
 
-/// The text of `bytes`, with a replacement character for each piece that Java cannot read.
+/// Decodes `bytes`, with a replacement character for each invalid sequence.
 pub(super) fn java_text(bytes: &[u8]) -> Cow<'_, str> {
     match String::from_utf8_lossy(bytes) {
         Cow::Owned(_) if has_surrogate(bytes) => Cow::Owned(with_surrogates(bytes)),
@@ -19,7 +19,7 @@ fn has_surrogate(bytes: &[u8]) -> bool {
     bytes.windows(2).any(|pair| surrogate_bytes(pair) > 0)
 }
 
-/// How many bytes at the front Java reads as one surrogate; 0 where there is none.
+/// The length of the encoded surrogate at the start of `bytes`, or 0.
 fn surrogate_bytes(bytes: &[u8]) -> usize {
     match bytes {
         [0xED, 0xA0..=0xBF, 0x80..=0xBF, ..] => 3,

@@ -1,5 +1,5 @@
-//! One JSON object a line: batches, or with deep iteration their records, in the names that `consume --json`
-//! has. Bytes that are not UTF-8 come as base64 under `…_base64`.
+//! JSON output: one object per batch or, with deep iteration, per record, using the field names of `consume --json`.
+//! Bytes that are not UTF-8 are base64-encoded under `…_base64`.
 
 use std::io::{self, Write};
 
@@ -15,10 +15,9 @@ use serde_json::{Map, Value, json};
 use crate::dump_segment::decode::{Control, RecordDecoder, Rendered, control};
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 
-/// JSON lines.
 pub(super) struct JsonLines {
     options: RecordOptions,
-    /// Records are printed: a batch is not, besides.
+    /// Print records instead of batches.
     deep: bool,
     line: Vec<u8>,
 }
@@ -32,7 +31,7 @@ impl JsonLines {
         if self.options.escapes { out.write_all(&escape_json(&self.line)) } else { out.write_all(&self.line) }
     }
 
-    /// An object that begins with the partition, where the folder names one.
+    /// Starts an object with the topic and partition, if the directory name gives them.
     fn begin_record(&mut self, target: &Target) -> Object<'_> {
         self.line.clear();
         let mut object = Object::begin(&mut self.line);
@@ -44,7 +43,7 @@ impl JsonLines {
     }
 }
 
-/// Key and value, decoded where there is more to them than bytes.
+/// Writes the key and value, decoded if a decoder is selected.
 fn contents(
     object: &mut Object<'_>,
     decoder: RecordDecoder,
@@ -206,7 +205,7 @@ impl Lines for JsonLines {
     }
 
     fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()> {
-        // It would pass for a record; stderr says it too.
+        // This object would be mistaken for a record, and stderr reports the bytes too.
         if self.deep {
             return Ok(());
         }
@@ -214,7 +213,7 @@ impl Lines for JsonLines {
     }
 }
 
-/// One object on one line, written as it is filled: records are many.
+/// Writes one JSON object incrementally, which is faster than building a `Value` for each record.
 struct Object<'a> {
     out: &'a mut Vec<u8>,
 }
@@ -229,7 +228,7 @@ impl<'a> Object<'a> {
         self.out.extend_from_slice(b"}\n");
     }
 
-    /// Names are plain: they need no escape.
+    /// Field names need no escaping.
     fn name(&mut self, name: &str, suffix: &str) {
         if self.out.last() != Some(&b'{') {
             self.out.push(b',');

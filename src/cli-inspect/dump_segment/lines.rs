@@ -1,5 +1,5 @@
-//! What there is to print about a file, and the two forms it is printed in: [`Lines`] is implemented by
-//! Kafka's own lines (`text.rs`) and by JSON (`json.rs`).
+//! The interface to the two output formats. [`Lines`] is implemented for the text of `kafka-dump-log` (`text.rs`) and
+//! for JSON (`json.rs`).
 
 use std::fmt;
 use std::io;
@@ -17,19 +17,19 @@ use crate::dump_segment::decode::RecordDecoder;
 /// The file that is being dumped.
 #[derive(Debug, Clone)]
 pub(super) struct Target {
-    /// As the user named it, or below the folder that the user named.
+    /// As the user gave it, or inside the directory that the user gave.
     pub(super) path: PathBuf,
     pub(super) content: Content,
-    /// By the folder's name, where it is a partition's.
+    /// Parsed from the directory name, if it is a partition directory.
     pub(super) partition: Option<TopicPartition>,
-    /// Its name is not Kafka's for this content, so the files beside it need not belong to it.
+    /// The file does not have Kafka's name for its content, so neighboring files may be unrelated.
     pub(super) is_renamed: bool,
-    /// What came out of it, where it is a pipe.
+    /// For a pipe, a temporary copy of its data.
     pub(super) copy: Option<Arc<dyn DiskFile>>,
 }
 
 impl Target {
-    /// A file that has its own name.
+    /// A file that has its original name.
     pub(super) fn new(path: PathBuf, content: Content, partition: Option<TopicPartition>) -> Self {
         Self { path, content, partition, is_renamed: false, copy: None }
     }
@@ -38,7 +38,7 @@ impl Target {
         self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
     }
 
-    /// The base offset, where it is a log that has its own name.
+    /// The base offset, if this is a log with its original name.
     pub(super) fn segment(&self) -> Option<Offset> {
         match self.content {
             Content::Log(base) if !self.is_renamed => Some(base),
@@ -58,7 +58,7 @@ impl fmt::Display for Target {
     }
 }
 
-/// A batch and where it stands.
+/// A batch and its position in the file.
 #[derive(Clone, Copy)]
 pub(super) struct BatchLine<'a> {
     pub(super) position: u64,
@@ -69,16 +69,16 @@ pub(super) struct BatchLine<'a> {
 /// What is shown of a record.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecordOptions {
-    /// `--print-data-log`, or any decoder: keys and values too.
+    /// Print keys and values: `--print-data-log`, or any decoder.
     pub(super) contents: bool,
-    /// `--skip-record-metadata`: nothing but those.
+    /// `--skip-record-metadata`.
     pub(super) skip_metadata: bool,
     pub(super) decoder: RecordDecoder,
     /// Control characters are escaped: stdout is a terminal, and there is no `--raw`.
     pub(super) escapes: bool,
 }
 
-/// One value of an entry that is neither batch nor record.
+/// A value of an [`Entry`].
 #[derive(Debug, Clone)]
 pub(super) enum Field {
     Number(i64),
@@ -89,13 +89,13 @@ pub(super) enum Field {
 /// An entry of an index, a snapshot or a checkpoint: names as Kafka prints them, and values.
 pub(super) type Entry<'a> = &'a [(&'a str, Field)];
 
-/// One form of output.
+/// An output format.
 pub(super) trait Lines {
-    /// A file begins.
+    /// Prints the heading of a file.
     fn begin(&mut self, out: &mut Output, target: &Target) -> io::Result<()>;
     /// A batch of magic 2.
     fn batch(&mut self, out: &mut Output, target: &Target, line: &BatchLine<'_>) -> io::Result<()>;
-    /// A record in it.
+    /// A record of that batch.
     fn record(
         &mut self,
         out: &mut Output,
@@ -103,7 +103,7 @@ pub(super) trait Lines {
         line: &BatchLine<'_>,
         record: &RecordRef<'_>,
     ) -> io::Result<()>;
-    /// A message of magic 0 or 1 that stands in the file itself.
+    /// A top-level message of magic 0 or 1.
     fn legacy_batch(
         &mut self,
         out: &mut Output,
@@ -111,17 +111,17 @@ pub(super) trait Lines {
         position: u64,
         message: &LegacyMessage<'_>,
     ) -> io::Result<()>;
-    /// A message of magic 0 or 1: that one, or one inside it.
+    /// A record of such a message: the message itself, or one inside a compressed wrapper.
     fn legacy_record(
         &mut self,
         out: &mut Output,
         target: &Target,
         message: &LegacyMessage<'_>,
     ) -> io::Result<()>;
-    /// An entry of another kind of file.
+    /// An entry of an index, snapshot or checkpoint.
     fn entry(&mut self, out: &mut Output, target: &Target, entry: Entry<'_>) -> io::Result<()>;
     /// A sentence about the whole file: "is empty", "passed sanity check".
     fn remark(&mut self, out: &mut Output, target: &Target, remark: &str) -> io::Result<()>;
-    /// Bytes after the last whole batch.
+    /// Reports bytes after the last complete batch.
     fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()>;
 }

@@ -1,7 +1,7 @@
-//! `klamm dump-segment`: what the files of a log directory hold, in Kafka's own lines.
+//! `klamm dump-segment`: prints the files of a log directory in the format of `kafka-dump-log`.
 //!
-//! Reads only. Damage is said on stderr with file and position, the rest is dumped all the same, and the exit
-//! code is 3.
+//! It never writes to them. Damage is reported on stderr with file and position, the dump continues, and the exit code
+//! is 3.
 
 mod batches;
 mod coverage;
@@ -208,10 +208,8 @@ impl KafkaOptions {
     }
 }
 
-/// Dumps every file that the arguments name.
-///
-/// # Errors
-/// Wrong usage, or stdout that takes no more. What is wrong with a file is said, and shows in the exit.
+/// Dumps every file that the arguments name. A problem with a file is reported and affects the exit code, but is not
+/// returned as an error.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let now_ms = SystemClock::new().now_ms();
     let bound = |text: &Option<String>| {
@@ -242,8 +240,9 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     dump.run(&paths)
 }
 
-/// Dumps a file or folder on `disk` with everything in it, records and their contents too, which are read by what the
-/// folder's topic is.
+/// Dumps a file or directory on `disk` with all record contents, choosing the decoder by the topic in the path.
+///
+/// This exists only for the `directory` fuzz target, which runs on an in-memory disk. The command uses [`run`].
 pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Output) -> anyhow::Result<Exit> {
     let is_of = |topic: &str| path.to_string_lossy().contains(topic);
     let options = KafkaOptions {

@@ -1,4 +1,4 @@
-//! From where to where a log is dumped: by offset or by time, the end left out.
+//! The range of `--from` and `--to`, by offset or by time. The end is exclusive.
 
 use klamm_record::BatchHeader;
 use klamm_types::{Offset, parse_time};
@@ -43,13 +43,13 @@ impl Range {
             && !self.to.is_some_and(|to| to.is_at_or_before(offset, timestamp_ms))
     }
 
-    /// Whether a batch can hold a record of the range: its times lie at or before its largest.
+    /// Whether a batch can contain a record in the range. Only its maximum timestamp is known.
     pub(super) fn may_touch(&self, header: &BatchHeader) -> bool {
         self.from.is_none_or(|from| from.is_at_or_before(header.last_offset(), header.max_timestamp_ms))
             && !self.to.is_some_and(|to| to.is_at_or_before(header.base_offset, i64::MIN))
     }
 
-    /// The offsets that may be in it.
+    /// The offsets that can be in the range.
     pub(super) fn offsets(&self) -> std::ops::Range<Offset> {
         let end = match self.to {
             Some(Bound::Offset(offset)) => offset,
@@ -58,7 +58,7 @@ impl Range {
         self.first_offset().unwrap_or(Offset::ZERO)..end
     }
 
-    /// The offset before which nothing is shown.
+    /// The start of the range, if it is an offset.
     pub(super) fn first_offset(&self) -> Option<Offset> {
         match self.from {
             Some(Bound::Offset(offset)) => Some(offset),

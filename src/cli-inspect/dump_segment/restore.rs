@@ -1,5 +1,5 @@
-//! The form of the dump that `produce --json` takes. Its lines do not say whether a record is valid or committed, so
-//! it has only those that are, and the others are counted.
+//! Restore mode, whose output is input for `produce --json`. Its lines do not say whether a record is valid or
+//! committed, so all other records are skipped and counted.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::transactions::{Outcome, Outcomes};
 
-/// Why something is left out.
+/// Why data is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Omission {
     Corrupt,
@@ -38,13 +38,13 @@ impl Omission {
 
 #[derive(Debug, Default)]
 pub(super) struct Restore {
-    /// Of the log that is being dumped, once it has shown a transaction.
+    /// The transaction outcomes for the current log, loaded at its first transactional batch.
     outcomes: Outcomes,
     omitted: BTreeMap<Omission, u64>,
 }
 
 impl Restore {
-    /// Why the records of an intact batch of `log` are left out.
+    /// Why the records of an intact batch must be skipped, if they must.
     pub(super) fn omission(
         &mut self,
         disk: &dyn Disk,
@@ -73,7 +73,7 @@ impl Restore {
         *self.omitted.entry(why).or_default() += count;
     }
 
-    /// Says what was left out; true where damage is the reason for some of it.
+    /// Reports what was skipped. Returns true if any of it was due to damage.
     pub(super) fn report(&self, output: &mut Output) -> bool {
         let mut is_damaged = false;
         for (&why, &count) in self.omitted.iter().filter(|(_, count)| **count > 0) {

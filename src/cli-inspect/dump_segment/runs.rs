@@ -1,11 +1,11 @@
-//! A set of offsets, kept as runs.
+//! A set of offsets, stored as ranges.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_types::Offset;
 
-/// From the first offset of each run to the one behind its last. No two runs touch.
+/// Maps the start of each range to its exclusive end. Ranges never overlap or touch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Runs(BTreeMap<Offset, Offset>);
 
@@ -15,7 +15,7 @@ impl Runs {
         if start >= end {
             return;
         }
-        // Batches come in order, so nearly all of them only make the last run longer.
+        // Batches come in order, so most only extend the last range.
         if let Some(mut last) = self.0.last_entry().filter(|last| *last.get() == start) {
             last.insert(end);
             return;
@@ -48,12 +48,12 @@ impl Runs {
         gaps
     }
 
-    /// Where the first run at or behind `offset` begins.
+    /// The start of the first range at or after `offset`.
     pub(super) fn first_from(&self, offset: Offset) -> Option<Offset> {
         self.0.range(offset..).next().map(|(start, _)| *start)
     }
 
-    /// The offset behind the last run.
+    /// The exclusive end of the last range.
     pub(super) fn end(&self) -> Option<Offset> {
         self.0.last_key_value().map(|(_, end)| *end)
     }

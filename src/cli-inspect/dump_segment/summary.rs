@@ -1,4 +1,4 @@
-//! `--summary`: a row a log, read from front to back with its checksums.
+//! `--summary`: reads each log completely, verifies its checksums, and prints one row for it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,7 +21,7 @@ use crate::dump_segment::lines::Target;
 use crate::dump_segment::range::Range;
 use crate::dump_segment::targets::Discovered;
 
-/// What is counted of one log.
+/// The statistics of one log.
 #[derive(Debug, Default)]
 struct Segment {
     first_offset: Option<Offset>,
@@ -105,7 +105,7 @@ impl Segment {
     }
 }
 
-/// Prints a row for each log below the paths.
+/// Prints a row for each log in `paths`.
 pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
     let Discovered { targets: mut logs, folders, mut has_failed, .. } =
@@ -153,7 +153,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     }
     progress.iter().for_each(|bar| bar.finish_and_clear());
     is_damaged |= coverage.report(&Range::default().offsets(), output);
-    // Among partitions with records, those without would be all there is to see.
+    // Hide empty partitions if any has records, since they would crowd out the rest.
     let all = rows.len();
     rows.retain(|(folder, _)| filled.is_empty() || filled.contains(folder));
     if rows.len() < all {

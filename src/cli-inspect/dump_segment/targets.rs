@@ -1,5 +1,5 @@
-//! From paths to the files that are dumped. In a folder, files are known by their names. A file or a pipe that is named
-//! itself is known by its content, where its name is not one of Kafka's.
+//! Expands paths to the files to dump. Files in a directory are identified by name. A file or pipe given explicitly is
+//! identified by its content if its name is not one of Kafka's.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, IsTerminal as _, Read};
@@ -16,11 +16,11 @@ use klamm_types::{Offset, TopicPartition, random};
 
 use crate::dump_segment::lines::Target;
 
-/// A pipe that has no batch in so many bytes is given up: it may never end.
+/// A pipe without a batch in this many bytes is rejected, since it may never end.
 const PIPE_PROBE_BYTES: u64 = 128 << 20;
-/// A file that is larger is not taken for a checkpoint or a snapshot by its content.
+/// A larger file is not tested for being a checkpoint or snapshot.
 const SMALL_PROBE_BYTES: u64 = 16 << 20;
-/// How compressed files begin, and what unpacks them.
+/// The signature and decompression command of each compression format.
 const PACKED: [(&[u8], &str); 5] = [
     (b"\x1f\x8b", "zcat"),
     (b"\x28\xb5\x2f\xfd", "zstdcat"),
@@ -29,21 +29,21 @@ const PACKED: [(&[u8], &str); 5] = [
     (b"\x04\x22\x4d\x18", "lz4cat"),
 ];
 
-/// What some paths come to.
+/// The result of expanding paths.
 #[derive(Debug, Default)]
 pub(super) struct Discovered {
-    /// In the order in which they are read.
+    /// In dump order.
     pub(super) targets: Vec<Target>,
-    /// The folders that were listed.
+    /// The directories that were listed.
     pub(super) folders: Vec<PathBuf>,
-    /// Files in them whose names are not Kafka's.
+    /// Files in them with unrecognized names.
     pub(super) ignored: Vec<PathBuf>,
-    /// Some path cannot be dumped, which was said.
+    /// Whether an error was reported for some path.
     pub(super) has_failed: bool,
 }
 
 impl Discovered {
-    /// Finds the files. With `only_batches`, a folder stands for its logs alone.
+    /// Expands `paths`. With `only_batches`, directories are expanded to their logs only.
     pub(super) fn at(disk: &dyn Disk, paths: &[PathBuf], only_batches: bool, output: &mut Output) -> Self {
         let mut found = Self::default();
         for path in paths {
@@ -107,7 +107,7 @@ fn partition_of(folder: &Path) -> Option<TopicPartition> {
     TopicPartition::from_dir_name(std::path::absolute(folder).ok()?.file_name()?.to_str()?)
 }
 
-/// A file or a pipe that was named itself.
+/// Identifies a file or pipe that was given explicitly.
 fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
     let is_stdin = path.as_os_str() == "-";
     let shown = if is_stdin { "standard input".into() } else { path.to_string_lossy() };
@@ -129,7 +129,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
         false => disk.open(path, Access::Read),
     };
     let file = file.map_err(failed)?;
-    // Indexes are read by their path, which a pipe gives only once.
+    // Indexes are opened by path, and a pipe can be read only once.
     let hint = Content::of_renamed(&name).filter(|content| !is_stream || content.holds_batches());
     match identify(&file, hint).map_err(failed)? {
         Ok(content) => Ok(Target {
@@ -142,7 +142,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
     }
 }
 
-/// Copies a pipe into a temporary file without a name: damage and transactions have a log read more than once.
+/// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
 fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
     let folder = std::env::temp_dir();
     let in_folder = |error: io::Error| {
@@ -164,7 +164,7 @@ fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>
     Ok(file)
 }
 
-/// What a file is; or why it is none of Kafka's. `hint` is what is left of its name.
+/// Identifies a file by its content, or explains why it is not a Kafka file. `hint` comes from its name.
 fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Result<Content, String>> {
     let len = file.len()?;
     let mut head = vec![0; if len <= SMALL_PROBE_BYTES { len as usize } else { FRAME_SIZE }];
@@ -189,7 +189,7 @@ fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Resul
     }))
 }
 
-/// The base offset of the first intact batch within so many steps.
+/// The base offset of the first intact batch within `steps_max` entries.
 pub(super) fn first_intact(file: &Arc<dyn DiskFile>, steps_max: u64) -> io::Result<Option<Offset>> {
     let mut walk = LogWalk::new(Arc::clone(file), 0, u64::MAX)?;
     for _ in 0..steps_max {
@@ -204,7 +204,7 @@ pub(super) fn first_intact(file: &Arc<dyn DiskFile>, steps_max: u64) -> io::Resu
     Ok(None)
 }
 
-/// A log whose only batch is corrupt or cut still begins like one.
+/// Recognizes a log whose only batch is corrupt or truncated by its header.
 fn damaged_log(head: &[u8]) -> Option<Content> {
     let frame = BatchFrame::parse(head).ok()?;
     (frame.magic == MAGIC && frame.base_offset >= Offset::ZERO).then_some(Content::Log(frame.base_offset))

@@ -1,4 +1,4 @@
-//! The lines of `kafka-dump-log`, to the letter.
+//! The exact output format of `kafka-dump-log`.
 
 use std::io::{self, Write};
 
@@ -14,7 +14,6 @@ use crate::dump_segment::java_json;
 use crate::dump_segment::java_text::java_text;
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 
-/// Kafka's own lines.
 pub(super) struct KafkaLines {
     options: RecordOptions,
 }
@@ -24,7 +23,7 @@ impl KafkaLines {
         Self { options }
     }
 
-    /// Writes what a client or a file's name chose.
+    /// Writes untrusted text, escaping it on a terminal.
     fn text(&self, out: &mut Output, text: &[u8]) -> io::Result<()> {
         if self.options.escapes { out.write_all(&escape_text(text)) } else { out.write_all(text) }
     }

@@ -1,7 +1,7 @@
-//! How the transactions of a log ended, read ahead of the records that are dumped.
+//! Determines the outcomes of a log's transactions by scanning ahead of the dump.
 //!
-//! The markers in the log decide, because a copy of segments often lacks the transaction indexes. Where damage may have
-//! taken a marker away, the next marker of that producer may be that of a later transaction, and proves nothing.
+//! It relies on the markers in the log, because copied segments often lack their transaction indexes. If damage may
+//! have destroyed a marker, the producer's next marker may belong to a later transaction and proves nothing.
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -18,7 +18,7 @@ use crate::dump_segment::lines::Target;
 use crate::dump_segment::runs::Runs;
 use crate::dump_segment::targets::first_intact;
 
-/// A batch with one marker: the header, and a record with a key of 4 bytes and a value of 6.
+/// The size of a marker batch: the header, and one record with a 4-byte key and a 6-byte value.
 const MARKER_BYTES: usize = 78;
 
 /// What became of a transactional batch.
@@ -28,7 +28,7 @@ pub(super) enum Outcome {
     Aborted,
     /// No marker follows.
     Open,
-    /// Its marker may be among what is lost.
+    /// Its marker may have been lost.
     Unknown,
 }
 
@@ -36,22 +36,22 @@ pub(super) enum Outcome {
 pub(super) struct Outcomes {
     /// The logs that were read.
     paths: BTreeSet<PathBuf>,
-    /// In the order of the log; true for an abort.
+    /// Marker offsets in log order; true for an abort.
     markers: HashMap<ProducerId, Vec<(Offset, bool)>>,
-    /// As the transaction indexes have them.
+    /// Aborted ranges from the transaction indexes.
     aborted: HashMap<ProducerId, Runs>,
-    /// Where something is lost that may have held a marker.
+    /// The offsets at which data that may have contained a marker was lost.
     losses: BTreeSet<Offset>,
-    /// Where a segment ends before the next begins: a loss, unless the log is compacted.
+    /// Gaps between segments. They are losses unless the log is compacted.
     gaps: Vec<Offset>,
     shows_compaction: bool,
-    /// The offset behind the last intact batch.
+    /// The offset after the last intact batch.
     end: Option<Offset>,
 }
 
 impl Outcomes {
-    /// Reads `log`, the segments behind it in its folder, named or not, and then those of the `following` files that
-    /// continue it. `is_compacted` is asked only where there is a gap between two of them.
+    /// Scans `log`, the `later` segments in its directory, and those `following` files that continue it. `is_compacted`
+    /// is called only if there is a gap between two of them.
     pub(super) fn read(
         disk: &dyn Disk,
         log: &Target,
@@ -80,7 +80,7 @@ impl Outcomes {
         outcomes
     }
 
-    /// Whether that log was read.
+    /// Whether `log` was scanned.
     pub(super) fn covers(&self, log: &Target) -> bool {
         self.paths.contains(&log.path)
     }
@@ -101,7 +101,7 @@ impl Outcomes {
         }
     }
 
-    /// Files of any name may be of different partitions, whose markers say nothing about each other.
+    /// Renamed files may belong to different partitions, whose markers are unrelated.
     fn is_continued_by(&self, disk: &dyn Disk, log: &Target, next: &Target) -> bool {
         let has_base = |target: &Target| {
             target.path.file_name().and_then(|name| Content::of_renamed(name.to_str()?)).is_some()
@@ -114,14 +114,15 @@ impl Outcomes {
     fn add(&mut self, disk: &dyn Disk, log: &Target) {
         self.paths.insert(log.path.clone());
         let has_indexes = log.segment().is_some_and(|base| self.add_index(disk, log, base));
-        // What cannot be read is reported when its turn comes.
+        // An unreadable file is reported when it is dumped.
         if self.add_markers(disk, log, has_indexes).is_err() {
             self.losses.extend(self.end);
         }
     }
 
-    /// Reads a segment's transaction index; true where all its aborts are known by that. A segment without aborts has
-    /// none, which cannot be told from a copy without indexes but by the offset index.
+    /// Reads a segment's transaction index. Returns true if all its aborted transactions are then known. A segment
+    /// without aborts has no such index, so the presence of the offset index distinguishes it from a copy without
+    /// indexes.
     fn add_index(&mut self, disk: &dyn Disk, log: &Target, base: Offset) -> bool {
         match TransactionIndexFile::read(disk, &log.path.with_extension("txnindex"), base) {
             Ok(index) if index.is_damaged => false,
@@ -172,7 +173,7 @@ impl Outcomes {
     }
 }
 
-/// Any field of a corrupt batch may be the wrong one, so neither size nor flag decides alone.
+/// Any field of a corrupt batch may be wrong, so either its size or its control flag is enough.
 fn may_be_marker(raw: &RawBatch<'_>) -> bool {
     raw.bytes.len() == MARKER_BYTES || raw.batch().ok().is_none_or(|batch| batch.header.is_control())
 }

@@ -1,4 +1,4 @@
-//! What the metadata log in a directory says of its topics and brokers.
+//! Reads the topics, brokers and quorum from the metadata log of a log directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,17 +16,16 @@ use klamm_storage::verify::{Finding, Known, KnownBroker, KnownPartition, KnownQu
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
-/// How much of the metadata log is read at once.
 const READ_BYTES: usize = 1 << 20;
 const CLEANUP_POLICY: &str = "cleanup.policy";
 const CLEANUP_POLICY_DEFAULT: &str = "log.cleanup.policy";
 
-/// The metadata log's folder in a log directory.
+/// The directory of the metadata log.
 pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
     directory.join(format!("{METADATA_TOPIC}-0"))
 }
 
-/// Reads what the metadata log says; `None` where there is none. A log that cannot be read is a finding too.
+/// Loads the metadata log; `None` if there is none. An unreadable log also yields a finding.
 pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(Known, Option<Finding>)> {
     const ADVICE: &str = "if --repair fixes nothing else in this folder, replace it with that of a backup or of \
     another controller";
@@ -51,8 +50,8 @@ pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(Known, Opt
     Some((known, finding))
 }
 
-/// The quorum as the control records of the log say, up to the first damage: each leader begins its epoch with itself
-/// and the voters.
+/// Reads the quorum from the log's control records, up to the first damage. Each leader starts its epoch with a record
+/// that names itself and the voters.
 fn quorum_of(log: &LogReader) -> KnownQuorum {
     let mut quorum = KnownQuorum::default();
     let Ok(start) = log.log_start_offset() else { return quorum };
@@ -68,7 +67,7 @@ fn quorum_of(log: &LogReader) -> KnownQuorum {
     quorum
 }
 
-/// Takes what a batch of control records says; `None` where one of them cannot be read.
+/// Applies a control batch; `None` if one of its records is unreadable.
 fn take_batch(quorum: &mut KnownQuorum, batch: &Batch) -> Option<()> {
     for record in batch.records(&InflateLimits::default()).ok()? {
         let record = record.ok()?;
@@ -89,7 +88,7 @@ fn take_batch(quorum: &mut KnownQuorum, batch: &Batch) -> Option<()> {
     Some(())
 }
 
-/// The voters in the newest snapshot that can be read and has some.
+/// The voters in the newest readable snapshot that has any.
 fn voters_of_snapshots(disk: &dyn Disk, folder: &Path) -> Option<Vec<i32>> {
     let names = disk.list(folder).ok()?;
     let mut whole: Vec<_> = names

@@ -1,8 +1,8 @@
-//! `klamm verify`: whether the files of a log directory are sound, every byte of them; with `-b`, whether the replicas
-//! in a cluster hold the same (`replicas/`).
+//! `klamm verify`: checks every byte of a log directory or, with `-b`, compares the replicas in a cluster
+//! (`replicas/`).
 //!
-//! Reads only, unless it is to repair; a directory may be in use. What a running broker changes under the reader is
-//! looked at again before it is called damage.
+//! Without `--repair` it never writes, and the directory may be in use. Findings that a running broker could have
+//! caused are checked again before they are reported as damage.
 
 pub(crate) mod metadata;
 mod pass;
@@ -104,7 +104,6 @@ pub struct Args {
     properties: ClientProperties,
 }
 
-/// Checks what the arguments name.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.threads == Some(0) {
         return Err(usage("'--threads': at least one thread is required"));
@@ -142,12 +141,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     report::conclude(&checked, &pass, shown, output)
 }
 
-/// Mends what can be mended in a log directory on `disk`, or in a partition's folder, and checks it again.
+/// Repairs a log directory or partition directory on `disk`, and checks it again. The `directory` fuzz target calls
+/// this.
 pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow::Result<Exit> {
     repair::run(disk, &[path.to_owned()], 1, report::ReportOptions { json: false, quiet: true }, output)
 }
 
-/// Where the environment names a cluster, names that could be topics and are no files are its topics.
+/// The cluster in `KLAMM_BOOTSTRAP`, if all arguments are valid topic names and none is an existing path.
 fn implied_cluster(args: &Args) -> Option<String> {
     let is_topic =
         |path: &PathBuf| !path.exists() && path.to_str().is_some_and(|name| TopicName::new(name).is_ok());
@@ -159,7 +159,7 @@ fn bootstrap_of_environment() -> Option<String> {
     std::env::var("KLAMM_BOOTSTRAP").ok().filter(|list| !list.is_empty())
 }
 
-/// The other half of the command: replicas in a cluster.
+/// Compares the replicas in a cluster.
 fn compare(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<Exit> {
     let topics: Vec<String> = args.paths.iter().map(|topic| topic.display().to_string()).collect();
     for topic in &topics {

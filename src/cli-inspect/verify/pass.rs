@@ -1,5 +1,5 @@
-//! One run over everything that was asked for: plan, read on all threads, conclude; and look again at what a running
-//! broker may have changed under the reader.
+//! One verification pass over all targets: plans the work, reads on all threads, and collects the findings. Damage that
+//! a running broker could explain is checked again.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
@@ -17,19 +17,19 @@ use klamm_storage::{Disk, RealDisk};
 
 use crate::verify::{metadata, workers};
 
-/// How often damage in a directory that is in use must be found again before it is believed.
+/// How many times damage must be found in a directory that is in use before it is reported.
 const CHECKS_MAX: usize = 3;
 /// Below this a progress bar would only flicker.
 const PROGRESS_BYTES_MIN: u64 = 256 << 20;
 
-/// What was asked for.
+/// A path to check.
 #[derive(Debug, Clone)]
 pub(super) enum Target {
-    /// A log directory, or a folder of partitions' folders.
+    /// A log directory, or any directory of partition directories.
     Directory(PathBuf),
-    /// A partition's folder.
+    /// A partition directory.
     Partition(PathBuf),
-    /// A file in a partition's folder, which is read, or in a log directory, whose own files are read.
+    /// A single file. Its partition is read or, for a file in a log directory, that directory's top-level files.
     File { folder: PathBuf, file: PathBuf },
 }
 
@@ -62,7 +62,7 @@ impl Target {
         }
     }
 
-    /// The log directory around it.
+    /// The enclosing log directory.
     pub(super) fn directory(&self) -> Option<&Path> {
         match self {
             Self::Directory(path) => Some(path),
@@ -84,23 +84,23 @@ impl Target {
     }
 }
 
-/// What one target came to.
+/// The result for one target.
 #[derive(Debug)]
 pub struct Checked {
     pub target: PathBuf,
-    /// How its directory was left.
+    /// Whether its directory is clean, unclean, in use or a copy.
     pub state: State,
-    /// Logs that were read.
+    /// The number of logs read.
     pub logs: u64,
-    /// Files that were looked at.
+    /// The number of files checked.
     pub files: u64,
     pub counts: Counts,
     pub findings: Vec<Finding>,
-    /// Findings that were not kept.
+    /// The number of findings dropped because of the limit.
     pub hidden: u64,
     /// How many findings are damage.
     pub damage: u64,
-    /// What each log came to; its findings are among the others.
+    /// The result for each log. Its findings have been moved to `findings`.
     pub outcomes: Vec<LogOutcome>,
     /// All logs of the directory were read.
     pub is_whole: bool,
@@ -134,26 +134,26 @@ impl Checked {
         self.findings.extend(findings.into_list());
     }
 
-    /// Whether partitions were found, and none of the node's directories has its metadata log.
+    /// Whether partitions were found, but none of the node's directories has the metadata log.
     pub(super) fn lacks_metadata(&self) -> bool {
         let folder = metadata::metadata_folder(&self.target);
         self.findings.iter().any(|finding| finding.file == folder && finding.severity == Severity::Note)
     }
 
-    /// What is said of the node's directories that were not given.
+    /// The findings about log directories of the node that were not given.
     pub(super) fn absent_directories(&self) -> impl Iterator<Item = &Finding> {
         let is_absence =
             |finding: &&Finding| finding.file == self.target && matches!(finding.remedy, Remedy::Person(_));
         self.findings.iter().filter(|_| self.is_whole).filter(is_absence)
     }
 
-    /// The folders that damage was found in.
+    /// The directories in which damage was found.
     fn damaged_folders(&self) -> HashSet<PathBuf> {
         let damage = self.findings.iter().filter(|finding| finding.severity == Severity::Damage);
         damage.filter_map(|finding| Some(finding.file.parent()?.to_owned())).collect()
     }
 
-    /// Leaves out the damage that another look did not find.
+    /// Drops the damage that a second check did not confirm.
     fn retain_confirmed(&mut self, again: &Self) {
         let found: HashSet<&Finding> = again.findings.iter().collect();
         let stays = |finding: &Finding| finding.severity == Severity::Note || found.contains(finding);
@@ -166,8 +166,7 @@ impl Checked {
     }
 }
 
-/// Where a finding is listed. What is wrong with a log comes first: indexes, snapshots and checkpoints that disagree with
-/// it only follow from that.
+/// Sorts findings in logs first, because mismatches in indexes, snapshots and checkpoints often follow from them.
 fn sort_key(finding: &Finding) -> impl Ord + '_ {
     let is_of_log = finding.file.extension().is_some_and(|extension| extension == "log");
     (!is_of_log, &finding.file, finding.position, finding.offset)
@@ -177,23 +176,22 @@ pub struct Pass {
     disk: Arc<dyn Disk>,
     threads: usize,
     targets: Vec<Target>,
-    /// What could not be read at all.
+    /// Errors for targets that could not be read.
     pub failed: Vec<String>,
     missing: Vec<String>,
-    /// What the metadata log of a directory's node says.
+    /// The metadata of each directory's node.
     known: BTreeMap<PathBuf, Arc<Known>>,
-    /// What is wrong with a directory among those of its node, and with a metadata log as records.
+    /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
 }
 
 impl Pass {
-    /// A run on so many threads.
     #[must_use]
     pub fn new(threads: usize) -> Self {
         Self::on(RegularFiles::on(RealDisk::new()), threads)
     }
 
-    /// The same, on `disk`: locks that it holds are the caller's own.
+    /// A pass on `disk`. Locks held through that disk count as the caller's own.
     #[must_use]
     pub fn on(disk: Arc<dyn Disk>, threads: usize) -> Self {
         Self {
@@ -207,7 +205,7 @@ impl Pass {
         }
     }
 
-    /// Adds a path; one that cannot be read is among what failed.
+    /// Adds a path. If it cannot be read, it is reported in `failed`.
     pub fn add(&mut self, path: &Path) {
         match Target::of(&*self.disk, path) {
             Ok(target) => self.targets.push(target),
@@ -218,12 +216,11 @@ impl Pass {
         }
     }
 
-    /// What the metadata log of a directory's node says, where there is one.
+    /// The metadata of a directory's node, if it has a metadata log.
     pub(super) fn known(&self, directory: &Path) -> Option<Arc<Known>> {
         self.known.get(directory).map(Arc::clone)
     }
 
-    /// Checks all targets.
     pub fn run(&mut self, output: &Output) -> Vec<Checked> {
         self.failed.clone_from(&self.missing);
         self.load_metadata();
@@ -238,12 +235,12 @@ impl Pass {
         checked
     }
 
-    /// Looks at the directories of the targets together, and reads what the metadata logs in them say.
+    /// Groups the targets' directories by node, cross-checks them, and loads their metadata logs.
     fn load_metadata(&mut self) {
         self.known.clear();
         self.together.clear();
         let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
-        // One that cannot be read fails where it is checked.
+        // An unreadable directory is reported when it is checked.
         let surveyed = directories.into_iter().filter_map(|path| Surveyed::read(&*self.disk, path).ok());
         for node in Node::all(surveyed.collect()) {
             let mut known = None;
@@ -280,13 +277,13 @@ impl Pass {
         Ok(checked)
     }
 
-    /// Whether a broker runs on the directory, or has run since it was looked at.
+    /// Whether a broker is using the directory, or has used it since it was checked.
     fn may_have_changed(&self, target: &Target, state: State) -> io::Result<bool> {
         let Some(directory) = target.directory() else { return Ok(false) };
         Ok(state == State::Running || state_of(&*self.disk, directory)? != state)
     }
 
-    /// Reads a target, or the logs of it that are in one of `folders`.
+    /// Checks a target, or only its logs in `folders`.
     fn read(
         &mut self,
         target: &Target,

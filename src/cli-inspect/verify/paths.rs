@@ -1,4 +1,4 @@
-//! What `-d DIR` and `KLAMM_DIR` mean to the commands that take paths, `verify` and `dump-segment`.
+//! Resolves path arguments against `-d DIR` and `KLAMM_DIR`, for `verify` and `dump-segment`.
 
 use std::path::{Path, PathBuf};
 
@@ -6,14 +6,13 @@ use klamm_storage::reader::{FolderKind, PartitionFolder};
 use klamm_storage::verify::is_log_directory;
 use klamm_storage::{Disk, RealDisk};
 
-/// The directory that the environment names.
 fn directory_of_environment() -> Option<PathBuf> {
     std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 
-/// The paths that are meant. Without names, they are the directories of `-d`, or that of the environment. A name is
-/// looked for in these: a partition's folder, a file, or a topic, which stands for all its partitions. A path that exists
-/// as it is given comes before the environment's directory, and after those of `-d`.
+/// Without `names`, returns the directories of `-d` or `KLAMM_DIR`. Otherwise each name is looked up in them as a
+/// partition directory, a file, or a topic, which expands to all its partitions. A path that exists as given takes
+/// precedence over `KLAMM_DIR`, but not over `-d`.
 pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> Vec<PathBuf> {
     let disk = RealDisk::new();
     let directories = match flagged {
@@ -27,7 +26,7 @@ pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> Vec<PathBuf> {
         let inside: Vec<PathBuf> = inside.collect();
         match flagged.first() {
             _ if !inside.is_empty() => paths.extend(inside),
-            // So the error says where it was looked for.
+            // Use the joined path, so that the error shows where it was expected.
             Some(first) if !is_own && !name.exists() => paths.push(first.join(name)),
             _ => paths.push(name.clone()),
         }

@@ -1,4 +1,4 @@
-//! `klamm verify --repair`: under the directory's lock, what recovery does, and what was done.
+//! `klamm verify --repair`: locks the directory, repairs it as log recovery would, and reports each change.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,11 +20,11 @@ use klamm_types::{Clock, SystemClock};
 use crate::verify::pass::{Checked, Pass, Target};
 use crate::verify::report;
 
-/// Once the metadata log can be read again, it says how more is mended.
+/// A repaired metadata log can enable further repairs, so a second round may be needed.
 const ROUNDS_MAX: usize = 2;
 
-/// Mends what can be mended in `paths`, log directories or partitions' folders, and checks them again. Several
-/// directories of a node are held against each other, and against the metadata log in one of them.
+/// Repairs the log directories or partition directories in `paths`, and checks them again. The directories of one node
+/// are checked against each other and against its metadata log.
 pub(super) fn run(
     disk: &Arc<dyn Disk>,
     paths: &[PathBuf],
@@ -66,7 +66,7 @@ pub(super) fn run(
     report::conclude(&found, &pass, shown, output)
 }
 
-/// What is to be repaired, and its directory's lock.
+/// A target to repair, and the lock on its log directory.
 struct LockedTarget {
     target: PathBuf,
     directory: PathBuf,
@@ -75,16 +75,16 @@ struct LockedTarget {
 }
 
 impl LockedTarget {
-    /// Takes the lock of `directory`, unless this repair has it already.
+    /// Locks `directory`, unless this repair already holds its lock.
     fn take(disk: &Arc<dyn Disk>, target: &Path, directory: PathBuf, held: bool) -> anyhow::Result<Self> {
-        // A copy of some folders is nobody's, and gets no lock file.
+        // A copy of some partition directories belongs to no broker, and gets no lock file.
         let is_copy = state_of(&**disk, &directory)? == State::Copy;
         let lock = match (!is_copy && !held).then(|| disk.lock(&directory.join(LOCK_FILE))).transpose() {
             Ok(lock) => lock,
             Err(error @ LockError::Held { .. }) => bail!("{error}: stop it before repairing the directory"),
             Err(error) => return Err(error.into()),
         };
-        // Only under the lock does it stay as it is found.
+        // Read the state again, since it is stable only under the lock.
         let state = state_of(&**disk, &directory)?;
         Ok(Self { target: target.to_owned(), directory, state, _lock: lock })
     }
@@ -95,7 +95,7 @@ struct Repair {
     directory: PathBuf,
     state: State,
     done: Vec<Done>,
-    /// Folders of logs that were recovered.
+    /// The directories of the logs that were repaired.
     mended: BTreeSet<PathBuf>,
 }
 
@@ -112,7 +112,7 @@ impl Repair {
         let mark = self.directory.join(CLEAN_SHUTDOWN_FILE);
         let marked = read_small(&*self.disk, &mark)?;
         if marked.is_some() {
-            // What ends this halfway is followed by a recovery.
+            // Remove the clean shutdown marker, so that an interrupted repair is followed by recovery.
             self.disk.remove_file(&mark)?;
             self.disk.sync_dir(&self.directory)?;
         }
@@ -154,7 +154,7 @@ impl Repair {
         facts: &Facts,
         pass: &Pass,
     ) -> anyhow::Result<()> {
-        // Of one partition alone, nothing is known of what else a checkpoint has.
+        // Checkpoints cover all partitions, so they cannot be rebuilt from a partial check.
         if !again.is_whole {
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl Repair {
         Ok(())
     }
 
-    /// Puts the clean mark back: the directory is as its last stop should have left it.
+    /// Restores the clean shutdown marker after the repair.
     fn mark(&mut self, mark: &Path, bytes: &[u8], found: &Checked) -> anyhow::Result<()> {
         let remedies = found.findings.iter().filter(|finding| finding.file == mark);
         let due = remedies.clone().find_map(|finding| match finding.remedy {

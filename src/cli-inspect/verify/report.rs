@@ -1,4 +1,4 @@
-//! What was found, one line each, and what it comes to.
+//! Prints the findings, one per line, and a summary table.
 
 use std::path::{Path, PathBuf};
 
@@ -10,15 +10,13 @@ use serde_json::json;
 
 use crate::verify::pass::{Checked, Pass};
 
-/// How it is printed.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReportOptions {
-    /// One JSON object a line.
     pub(super) json: bool,
     pub(super) quiet: bool,
 }
 
-/// Prints findings and a row for each target; the exit code.
+/// Prints the findings and a row for each target, and returns the exit code.
 pub(super) fn conclude(
     checked: &[Checked],
     pass: &Pass,
@@ -67,7 +65,7 @@ pub(super) fn conclude(
     for finding in checked.iter().flat_map(Checked::absent_directories) {
         output.warn(format_args!("{}: {}", near(&finding.file).display(), finding.what));
     }
-    // A wrong path must not pass for a sound directory.
+    // A wrong path must not be mistaken for an intact directory.
     let is_unrecognized = |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0;
     let unrecognized: Vec<&Checked> = checked.iter().filter(is_unrecognized).collect();
     for one in &unrecognized {
@@ -78,7 +76,7 @@ pub(super) fn conclude(
     Ok(if has_damage { Exit::Damage } else { Exit::failed_if(is_failed) })
 }
 
-/// Says what a repair did.
+/// Prints the changes that a repair made.
 pub(super) fn done(done: &[Done], shown: ReportOptions, output: &mut Output) -> std::io::Result<()> {
     for Done { file, what } in done {
         if shown.json {
@@ -90,7 +88,7 @@ pub(super) fn done(done: &[Done], shown: ReportOptions, output: &mut Output) -> 
     Ok(())
 }
 
-/// A path as short as it can be said from here.
+/// The path relative to the working directory, if it is inside it.
 fn near(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| Some(path.strip_prefix(here).ok()?.to_owned()));

@@ -1,22 +1,19 @@
-//! Units of work, handed out in order to as many threads as there are cores.
+//! Distributes the units of work, in order, to a pool of threads.
 
 use std::io;
 
 use klamm_storage::verify::{LogCheck, Tools};
 use parking_lot::{Condvar, Mutex};
 
-/// Units of one log that may be read before those in front of them are joined, for each thread: what they found waits
-/// in memory.
+/// How many units of a log, per thread, may be read ahead of the oldest unmerged one. Their results are held in memory.
 const AHEAD_MAX: usize = 4;
 
-/// The next unit to be handed out.
 #[derive(Default)]
 struct Cursor {
     log: usize,
     unit: usize,
 }
 
-/// Hands units out.
 struct Queue<'a> {
     logs: &'a [LogCheck],
     cursor: Mutex<Cursor>,
@@ -41,7 +38,7 @@ impl Queue<'_> {
     }
 }
 
-/// Reads all units of all logs; what could not be read, by log.
+/// Reads all units of all logs. Returns the I/O errors, each with the index of its log.
 pub(super) fn read_all(
     logs: &[LogCheck],
     threads: usize,
@@ -57,7 +54,7 @@ pub(super) fn read_all(
             if let Err(error) = logs[log].read(unit, &mut tools, progress) {
                 failed.lock().push((log, error));
             }
-            // Under the lock, so that nobody misses it between its look and its wait.
+            // Notify under the lock, so that no thread misses the wakeup between its check and its wait.
             let _cursor = queue.cursor.lock();
             queue.joined.notify_all();
         }

@@ -1,5 +1,5 @@
-//! Writes what an end of a pipeline has counted to the monitoring topic, every few seconds and at its end: a thread of its
-//! own, so that neither end waits for it.
+//! Writes the audit counts of a producer or consumer to the audit topic, periodically and on exit. It runs on its own
+//! thread so that it never delays the records being counted.
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -18,10 +18,10 @@ use crate::audit::tally::{Count, Counted, Side, Tally, VERSION};
 
 /// How often counts are written.
 const REPORT: Duration = Duration::from_secs(10);
-/// After so many times without news it is said that the session is still at work.
+/// After this many intervals without new counts, a heartbeat record shows that the session is still alive.
 const QUIET_MAX: u32 = 6;
 
-/// Flags of the commands that count.
+/// The audit flags of `produce` and `consume`.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct AuditArgs {
     /// Count records by topic and minute, and write the counts to this topic for 'klamm audit'
@@ -40,7 +40,6 @@ pub(crate) struct Auditor {
     thread: JoinHandle<anyhow::Result<()>>,
 }
 
-/// Who counts.
 struct Reporter {
     side: Side,
     name: String,
@@ -49,10 +48,7 @@ struct Reporter {
 }
 
 impl Auditor {
-    /// Begins to count, if the flags say so; the monitoring topic is there when this returns.
-    ///
-    /// # Errors
-    /// Wrong usage, or a cluster that does not take counts.
+    /// Starts counting if `--audit` is given. The audit topic exists when this returns.
     pub(crate) fn start(
         args: &AuditArgs,
         side: Side,
@@ -63,7 +59,7 @@ impl Auditor {
         let Some(topic) = args.audit.clone() else { return Ok(None) };
         TopicName::new(&topic).map_err(|error| usage(format!("'--audit': {error}")))?;
         let target = connection.target()?;
-        // Only a producer may begin a new directory.
+        // Only a producer may create a new log directory.
         if let (Target::Dir(dir), Side::Consumed) = (&target, side) {
             require_log_directory(dir)?;
         }
@@ -97,18 +93,17 @@ impl Auditor {
         let auditor = Self { tally, close, thread };
         match is_ready.recv() {
             Ok(()) => Ok(Some(auditor)),
-            // The thread has ended, and says why.
+            // The thread failed before it was ready; joining it yields the error.
             Err(_) => auditor.close().map(|()| None),
         }
     }
 
-    /// What is counted.
     #[must_use]
     pub(crate) fn tally(&self) -> Arc<Mutex<Tally>> {
         Arc::clone(&self.tally)
     }
 
-    /// Writes the last counts, and that they are the last.
+    /// Writes the final counts and marks the session as closed.
     pub(crate) fn close(self) -> anyhow::Result<()> {
         let _ = self.close.send(());
         self.thread.join().map_err(|_| anyhow::anyhow!("the audit thread panicked"))?
@@ -168,7 +163,7 @@ impl Writer {
     fn write(&mut self, counted: Option<Counted>, closed: bool) -> anyhow::Result<()> {
         let Reporter { side, name, session, since } = &self.identity;
         let at = self.client.clock.now_ms();
-        // What is said again about the same bucket takes the place of what was said before, in a compacted topic too.
+        // A later count for the same bucket has the same key, so compaction keeps only the latest.
         let key = match &counted {
             Some(counted) => format!("{session}/{}/{}", counted.topic, counted.bucket),
             None => session.clone(),

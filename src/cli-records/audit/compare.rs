@@ -1,49 +1,48 @@
-//! Holds what was consumed against what was produced, bucket by bucket, and says what is not known. Pure.
+//! Compares consumed counts with produced counts, bucket by bucket. Performs no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::audit::tally::{BUCKET_MS, Bucket, Count, Side};
 
-/// After so long without a word a session that has not ended is not counted on.
+/// An unclosed session that has not reported for this long is presumed dead.
 const SILENCE_MAX_MS: i64 = 180_000;
 
-/// What is known of a bucket for one name that consumes.
+/// The result for one bucket and one consumer name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) topic: String,
     pub(super) bucket: i64,
-    /// `None` where nobody has counted what was consumed of the topic.
+    /// `None` if the topic has no audited consumer.
     pub(super) consumer: Option<String>,
     pub(super) produced: u64,
-    /// May have been produced or not.
+    /// Records whose delivery outcome the producer never learned.
     pub(super) unknown: u64,
     pub(super) consumed: u64,
-    /// Of those consumed so many at least were read more than once.
+    /// A lower bound on the records that were consumed more than once.
     pub(super) twice: u64,
     /// Consumed more than a minute after the bucket's end.
     pub(super) late: u64,
     pub(super) verdict: Verdict,
 }
 
-/// What that comes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Same,
-    /// As many; whether the same is not known, since the places of some are not.
+    /// The counts match, but some offsets are unknown, so the digests cannot be compared.
     AsMany,
-    /// The difference lies within what producers do not know.
+    /// Some deliveries have an unknown outcome, and the difference is within their number.
     NotKnown,
     /// Fewer were consumed than produced.
     Missing(u64),
     /// More were consumed than produced.
     More(u64),
-    /// As many, but not the same: some are missing, and as many were read twice or not counted.
+    /// The counts match but the digests do not: some records are missing, and as many were read twice or not counted.
     Mismatch,
-    /// Nobody counts what is consumed of the topic.
+    /// The topic has no audited consumer.
     NotConsumed,
-    /// From before anybody counted what is produced.
+    /// The bucket predates the first audited producer.
     NotProduced,
-    /// It may still change.
+    /// The bucket is still within its grace period.
     Open,
 }
 
@@ -71,7 +70,7 @@ impl Verdict {
     }
 }
 
-/// A session of which the last word was not heard.
+/// A session that stopped reporting without closing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SilentSession {
     pub(super) side: Side,
@@ -80,11 +79,11 @@ pub(super) struct SilentSession {
     pub(super) last_at: i64,
 }
 
-/// All that was said in the monitoring topic.
+/// The contents of the audit topic.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     sessions: BTreeMap<String, Session>,
-    /// By topic, bucket and session: what was said last.
+    /// The latest counts, by topic and bucket, then by session.
     buckets: BTreeMap<(String, i64), BTreeMap<String, Bucket>>,
 }
 
@@ -97,7 +96,7 @@ struct Session {
     closed: bool,
 }
 
-/// What several sessions come to.
+/// The counts of several sessions, added up.
 #[derive(Debug, Default)]
 struct Sum {
     count: u64,
@@ -126,12 +125,12 @@ impl Sum {
         sum
     }
 
-    /// How many records there are at most.
+    /// An upper bound on the number of records.
     fn size(&self) -> u64 {
         self.count.saturating_add(self.unknown)
     }
 
-    /// How many records at least were counted more than once: more than there are offsets to count.
+    /// A lower bound on the records counted more than once: the excess of the count over the offsets covered.
     fn twice(&self) -> u64 {
         let of_partition = |spans: &Vec<(i64, i64, u64)>| {
             let mut spans = spans.clone();
@@ -151,7 +150,7 @@ impl Sum {
 }
 
 impl Ledger {
-    /// Takes a record of the monitoring topic.
+    /// Adds a record of the audit topic.
     pub(super) fn take(&mut self, count: Count) {
         let Count { side, name, session: id, since, at, closed, counted, .. } = count;
         let session = self.sessions.entry(id.clone()).or_insert(Session {
@@ -165,7 +164,7 @@ impl Ledger {
         session.closed |= closed;
         if let Some(counted) = counted {
             let sessions = self.buckets.entry((counted.topic, counted.bucket)).or_default();
-            // What a session counts only grows: a record that comes out of order says less.
+            // A session's counts only grow, so a smaller count is an older record that arrived out of order.
             let known = sessions.entry(id).or_default();
             let reported = counted.bucket_counts;
             if reported.size() >= known.size() {
@@ -174,7 +173,6 @@ impl Ledger {
         }
     }
 
-    /// Sessions that have fallen silent without having ended.
     pub(super) fn silent(&self, now_ms: i64) -> Vec<SilentSession> {
         let is_silent =
             |session: &Session| !session.closed && now_ms.saturating_sub(session.last_at) > SILENCE_MAX_MS;
@@ -189,7 +187,7 @@ impl Ledger {
             .collect()
     }
 
-    /// A row for each bucket and each name that consumes the topic. Buckets that ended less than `grace_ms` ago are open.
+    /// One row for each bucket and consumer name. Buckets that ended less than `grace_ms` ago are open.
     pub(super) fn rows(&self, now_ms: i64, grace_ms: i64) -> Vec<Row> {
         let (mut consumers, mut producing_since) =
             (BTreeMap::<&str, BTreeSet<&str>>::new(), BTreeMap::<&str, i64>::new());

@@ -1,8 +1,8 @@
-//! `klamm audit`: whether what was produced was consumed, by the counts that both ends write.
+//! `klamm audit`: checks that the records produced were also consumed.
 //!
-//! `produce --audit` and `consume --audit` count records by topic and by the minute of their timestamps (`tally.rs`) and
-//! write the counts to a monitoring topic (`auditor.rs`). This command reads that topic and holds the two ends against
-//! each other (`judge.rs`).
+//! `produce --audit` and `consume --audit` count records by topic and by the minute of their timestamps (`tally.rs`)
+//! and write the counts to an audit topic (`auditor.rs`). This command reads that topic and compares the two sides
+//! (`compare.rs`).
 
 mod auditor;
 mod compare;
@@ -94,7 +94,6 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Which rows are wanted.
 struct RowFilter<'a> {
     args: &'a Args,
     from: i64,
@@ -137,14 +136,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Reads all counts that are there now.
+/// Reads the audit topic up to its current end.
 async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Ledger> {
     let mut consumer = read_to_end(connection, topic, output).await?;
     let (mut ledger, mut invalid) = (Ledger::default(), 0u64);
     while let Some(pulled) = consumer.next().await {
         match pulled {
             Pulled::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
-            // What has an end is neither begun anew nor waited for.
+            // A read with an end offset is never restarted or delayed.
             Pulled::Ended(_) | Pulled::MadeAgain { .. } | Pulled::Delayed(..) => {}
             Pulled::Jumped { partition, from, to } => output.warn(format_args!(
                 "{partition}: the counts at offsets {from}-{} are already deleted",
@@ -165,7 +164,7 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
     Ok(ledger)
 }
 
-/// Takes counts; returns how many records are none.
+/// Adds the counts in `fetched`. Returns the number of records that are not valid counts.
 fn take(ledger: &mut Ledger, fetched: &Fetched) -> anyhow::Result<u64> {
     let mut invalid = 0;
     let read = fetched.read(&mut Reading::default(), |_, record| {

@@ -1,16 +1,14 @@
-//! What one end of a pipeline has counted: records by topic and by the minute of their own timestamps, so that both ends
-//! put a record into the same bucket, however late the second one is. Pure.
+//! The counts of one audited producer or consumer. Records are bucketed by topic and by the minute of their own
+//! timestamps, so both sides choose the same bucket however far the consumer lags. Performs no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 
 use serde::{Deserialize, Serialize};
 
-/// How long a bucket is.
 pub(crate) const BUCKET_MS: i64 = 60_000;
-/// The version of what is written.
+/// The format version of the records in the audit topic.
 pub(crate) const VERSION: u32 = 1;
 
-/// Which end counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Side {
@@ -20,25 +18,25 @@ pub(crate) enum Side {
     Consumed,
 }
 
-/// The first and the last offset of a partition that a bucket has, and how many.
+/// The first offset, the last offset and the record count of one partition in a bucket.
 pub(crate) type Span = (i64, i64, u64);
 
-/// One record of the monitoring topic: what a session has counted in a bucket so far, or where `topic` is not there,
-/// that it is still at work, or has ended.
+/// One record of the audit topic: a session's running total for one bucket or, without `counted`, a heartbeat or
+/// closing record. Times are epoch milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Count {
     /// [`VERSION`].
     pub(crate) audit: u32,
     pub(crate) side: Side,
-    /// What the end calls itself.
+    /// The value of `--audit-as`, or its default.
     pub(crate) name: String,
-    /// One run of a command.
+    /// A random id for one run of a command.
     pub(crate) session: String,
-    /// When the session began to count.
+    /// When the session started.
     pub(crate) since: i64,
-    /// When this was said.
+    /// When this record was written.
     pub(crate) at: i64,
-    /// The session has ended, and everything it counted was said.
+    /// The session has ended and all its counts were written.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) closed: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,7 +47,7 @@ pub(crate) struct Count {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counted {
     pub(crate) topic: String,
-    /// When the bucket begins.
+    /// The start of the bucket.
     pub(crate) bucket: i64,
     #[serde(rename = "counts")]
     pub(crate) bucket_counts: Bucket,
@@ -59,13 +57,14 @@ pub(crate) struct Counted {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bucket {
     pub(crate) count: u64,
-    /// Records that may be in the log or not: the answer did not come.
+    /// Records that may or may not be in the log, because no response arrived.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) unknown: u64,
     /// Records that were counted more than a minute after the bucket's end.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) late: u64,
-    /// A sum over the places of all records: equal where they are the same records. None where places are not known.
+    /// A sum of hashes of each record's partition and offset, equal for equal sets of records. `None` if an offset is
+    /// unknown.
     pub(crate) digest: Option<String>,
     pub(crate) offsets: BTreeMap<i32, Span>,
     #[serde(skip)]
@@ -77,7 +76,7 @@ pub(crate) struct Bucket {
 }
 
 impl Bucket {
-    /// How many records there are at most.
+    /// An upper bound on the number of records.
     #[must_use]
     pub(crate) fn size(&self) -> u64 {
         self.count.saturating_add(self.unknown)
@@ -95,7 +94,7 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    /// Counts a record; its offset may not be known.
+    /// Counts a record, given its partition and, if known, its offset.
     pub(crate) fn count(&mut self, topic: &str, place: (i32, Option<i64>), timestamp_ms: i64, now_ms: i64) {
         let (bucket, is_late) = self.bucket(topic, timestamp_ms, now_ms);
         bucket.count += 1;
@@ -110,7 +109,7 @@ impl Tally {
         }
     }
 
-    /// Counts a record of which nobody knows whether it was written.
+    /// Counts a record whose delivery outcome is unknown.
     pub(crate) fn unknown(&mut self, topic: &str, timestamp_ms: i64, now_ms: i64) {
         self.bucket(topic, timestamp_ms, now_ms).0.unknown += 1;
     }
@@ -125,7 +124,7 @@ impl Tally {
         (bucket, now_ms >= begins.saturating_add(2 * BUCKET_MS))
     }
 
-    /// What has changed since this was asked last.
+    /// The buckets that changed since the last call.
     pub(crate) fn changed(&mut self) -> Vec<Counted> {
         let mut changed = Vec::new();
         for (topic, buckets) in &mut self.topics {
@@ -141,7 +140,7 @@ impl Tally {
     }
 }
 
-/// A number for a place; sums of them are equal where the places are, but for one chance in 2^64.
+/// Hashes a partition and offset. Sums over different sets collide with a probability of 2^-64.
 fn digest_of(partition: i32, offset: i64) -> u64 {
     let mix = |mut z: u64| {
         z = z.wrapping_add(0x9e37_79b9_7f4a_7c15);

@@ -1,4 +1,4 @@
-//! `consume` without a group: the partitions and offsets that the flags name.
+//! `consume` without a group: reads the partitions and offsets given on the command line.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::source::{Source, Span, is_among};
 use super::tail::Tail;
 use super::{Args, Interrupt, Notices, ReadOptions, read_options};
 
-/// How often a following reader asks whether its topics have other partitions, and how long it waits for the answer.
+/// How often a following consumer checks its topics for new partitions, and how long it waits for the response.
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -74,24 +74,22 @@ struct Reader<'a> {
     clock: Arc<dyn Clock>,
     interrupt: Arc<Interrupt>,
     idle: Option<Duration>,
-    /// When the last records were dealt with.
+    /// When records were last printed.
     idle_since: Duration,
     notices: Notices,
-    /// Partitions that were offline at the start, and are not read.
+    /// Partitions that were offline at startup and are not read.
     skipped: Vec<TopicPartition>,
     output: &'a mut Output,
 }
 
-/// What comes next.
 enum Next {
     Pulled(Pulled),
-    /// It is time to look at the topics.
+    /// A metadata refresh is due.
     Time,
-    /// There is, or shall be, no more.
     Stop,
 }
 
-/// Where each partition that is read stands; `None` for one that has failed.
+/// The position of each partition; `None` if it has ended or failed.
 type Cursors = BTreeMap<TopicPartition, Option<Assignment>>;
 
 impl Reader<'_> {
@@ -120,8 +118,8 @@ impl Reader<'_> {
         self.print_all(read_options, assignments, printer)
     }
 
-    /// Takes the offline partitions out of `found`, so that they do not hold up the others. They are errors, except for
-    /// a reader that follows from the beginning: it needs no offsets, and gets assignments that wait for them.
+    /// Removes offline partitions from `found` so that they do not block the others, and reports them as errors. A
+    /// consumer that follows from the beginning needs no offsets, so it gets assignments that wait for them instead.
     fn take_offline(
         &mut self,
         read_options: &ReadOptions,
@@ -145,7 +143,7 @@ impl Reader<'_> {
         Vec::new()
     }
 
-    /// Prints what comes until everything ended, enough came, or nobody wants more.
+    /// Prints records until all partitions end, a limit is reached or the command is interrupted.
     fn print_all(
         &mut self,
         read_options: &ReadOptions,
@@ -173,7 +171,7 @@ impl Reader<'_> {
                 Next::Time => {
                     printer.selection.conditions.report_early(self.output);
                     if self.refresh_topics(read_options, &mut cursors) {
-                        // The old one first: it holds connections that the new one uses.
+                        // Drop the old consumer first: it holds connections that the new one needs.
                         drop(consumer);
                         consumer = self.source.start(cursors.values().flatten().cloned().collect())?;
                     }
@@ -195,7 +193,7 @@ impl Reader<'_> {
         printed.map_err(|error| self.notices.explain(error, fetched, self.output))
     }
 
-    /// Before a wait the reader gets all there is.
+    /// Flushes stdout before blocking.
     fn next(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
         if self.interrupt.is_set() {
             return Ok(Next::Stop);
@@ -228,8 +226,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Adds the partitions that topics have gained, and drops those that a topic which was created again lacks. Whether
-    /// there were any.
+    /// Adds new partitions, and removes those that a recreated topic no longer has. Returns whether anything changed.
     fn refresh_topics(&mut self, read_options: &ReadOptions, cursors: &mut Cursors) -> bool {
         let Self { runtime, source, clock, .. } = self;
         let topics = runtime.block_on(async {
@@ -257,7 +254,7 @@ impl Reader<'_> {
         has_changed
     }
 
-    /// The last records of all partitions, then what follows.
+    /// Prints the last `count` records across all partitions, then follows.
     fn tail(
         &mut self,
         read_options: &ReadOptions,
@@ -321,7 +318,7 @@ fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
     Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
 }
 
-/// Keeps `cursors` such that a new consumer would go on where the present one is.
+/// Updates `cursors` so that a new consumer would resume at the current one's position.
 fn advance(cursors: &mut Cursors, pulled: Pulled) {
     let (partition, (start, epoch)) = match pulled {
         Pulled::Data(fetched) => {

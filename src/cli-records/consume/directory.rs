@@ -1,11 +1,11 @@
-//! `consume -d`: a log directory as the source of records, read without a lock beside its broker.
+//! `consume -d`: reads records directly from a log directory, without a lock, even while a broker uses it.
 //!
-//! Reads what a consumer would see: up to the end that the directory vouches for, and, where committed
-//! transactions alone are wanted, not beyond the first one that is open. What became of a transaction is found
-//! by looking ahead for its marker.
+//! It returns what a consumer would see: records up to the end that the directory shows to be committed and, with
+//! `read_committed`, only up to the first open transaction. The outcome of a transaction is found by scanning ahead for
+//! its marker.
 //!
-//! Records that are missing are named where they would have come, and reading goes on; a corrupt batch ends its
-//! partition. A reader that follows stays with the topic's name, as `tail -F` does with a file's.
+//! Missing records are reported at their position and reading continues; a corrupt batch ends its partition. When
+//! following, a recreated topic is picked up by name, as `tail -F` does with a file.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use klamm_types::{Clock, task};
 use tokio::sync::mpsc;
 
 const READ_BYTES: usize = 1 << 20;
-/// How often a directory is looked at again for what its broker has appended.
+/// How often the directory is polled for new records.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// So much may wait for the printer.
+/// The capacity of the channel to the printer, in events.
 const WAITING_MAX: usize = 4;
 
 /// Starts reading on the current runtime.

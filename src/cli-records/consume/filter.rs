@@ -1,19 +1,14 @@
-//! `--grep`, and `-o` with times: which records are printed.
+//! Record filters for `--grep` and for time ranges in `-o`.
 
 use std::ops::Range;
 
 use klamm_record::RecordRef;
 use regex::bytes::Regex;
 
-/// One condition on a record. Several must all hold.
+/// A condition on a record. A record is printed only if it matches all filters.
 #[derive(Debug)]
 pub(super) enum Filter {
-    Matches {
-        is_negated: bool,
-        what: Field,
-        pattern: Regex,
-    },
-    /// Its timestamp lies within.
+    Matches { is_negated: bool, what: Field, pattern: Regex },
     Timestamp(Range<i64>),
 }
 
@@ -29,7 +24,7 @@ pub(super) enum Field {
 }
 
 impl Filter {
-    /// Reads `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`; without a letter it is the value.
+    /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
         let (what, pattern) = match rest.split_once(':') {

@@ -1,9 +1,9 @@
-//! `consume -g`: records as a member of a consumer group.
+//! `consume -g`: consumes as a member of a consumer group.
 //!
-//! Begins where the group has committed, else where `auto.offset.reset` says. Commits what stdout has taken: every
-//! `auto.commit.interval.ms`, before a partition goes to another member, and at the end, whatever ends it. With
-//! `--commit before` an offset is committed before its record is written: at most once, instead of at least once.
-//! SIGINT, SIGTERM and SIGHUP leave the group, so that others go on at once.
+//! Starts at the group's committed offsets, or according to `auto.offset.reset`. Offsets of records written to stdout
+//! are committed every `auto.commit.interval.ms`, before a partition is revoked, and on exit for any reason. `--commit
+//! before` commits an offset before its record is written, which gives at-most-once instead of at-least-once delivery.
+//! On SIGINT, SIGTERM and SIGHUP the member leaves the group, so that the others take over immediately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,18 +26,18 @@ use super::print::{Pause, PrintError, Printer};
 use super::subscription::{partitions_of, subscription};
 use super::{Args, CommitWhen, GroupSession, Interrupt, Notices, membership_failure, next_event};
 
-/// How long the last commit may take, at least.
+/// The minimum timeout of the final commit.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often a commit is tried again that came while the group was between two generations.
+/// The delay before retrying a commit that was rejected during a rebalance.
 const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
-/// How long the end waits for a reader to take what is written, and how often it looks.
+/// How long to wait on exit for the reader of stdout to drain the pipe, and how often to check.
 const READER_TIMEOUT: Duration = Duration::from_secs(5);
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(2);
-/// So long records are written before the group, signals and commits have their turn.
+/// The longest time spent writing records before handling rebalances, signals and commits.
 const WRITE_SLICE: Duration = Duration::from_millis(500);
-/// How long a member waits before it asks again where its new partitions begin.
+/// The delay before retrying a failed lookup of start offsets.
 const INITIALIZE_BACKOFF: Duration = Duration::from_secs(1);
-/// How often a member without partitions looks whether the others are done, with `-e`.
+/// With `-e`, how often a member without partitions checks whether the others have finished.
 const GROUP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(
@@ -59,11 +59,11 @@ pub(super) fn run(
     let outcome = run_member(args, (&runtime, &session), subscription, config, printer, output);
     let closed = runtime.block_on(session.close());
     runtime.shutdown_timeout(Duration::ZERO);
-    // Commits that may not be on disk matter more than a reader that has left.
+    // A failure to sync commits to disk takes precedence over a closed stdout.
     closed.and(outcome)
 }
 
-/// Joins, reads and leaves.
+/// Joins the group, consumes, and leaves.
 fn run_member(
     args: &Args,
     (runtime, session): (&Runtime, &GroupSession),
@@ -116,18 +116,17 @@ fn run_member(
     };
     let outcome = if printer.is_done() { Ok(()) } else { member.read(printer) };
     let exit = match member.finish(outcome) {
-        // Whoever interrupts a pipeline interrupts its reader too.
+        // Ctrl-C also interrupts the next process of the pipeline, so a closed stdout is expected.
         Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => Exit::Done,
         finished => finished?,
     };
     Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
 }
 
-/// What comes next.
 enum Next {
     Event(MembershipEvent),
     Pulled(Pulled),
-    /// It is time to commit, or to look at the others or at the reader.
+    /// A commit is due, or a check of the other members or of stdout.
     Time,
     Stop,
 }
@@ -142,18 +141,18 @@ struct Member<'a> {
     commit: CommitWhen,
     ends: bool,
     idle: Option<Duration>,
-    /// When something came last.
+    /// When the last event arrived.
     idle_since: Duration,
     positions: Positions,
-    /// Partitions that are ours and whose start is not known yet, and when to ask again after a failure.
+    /// Assigned partitions whose start offset is not known yet, and when to retry the lookup after a failure.
     initializing: Vec<TopicPartition>,
     initialize_at: Option<Duration>,
-    /// Offsets of which it has been said that they are not committed.
+    /// Offsets whose failed commit has already been reported.
     uncommitted: BTreeMap<TopicPartition, i64>,
     consumer: Option<Consumer>,
-    /// What was fetched and is not printed to its end.
+    /// The rest of a fetch whose printing was paused.
     unprinted: Option<Fetched>,
-    /// Where partitions ended when this member had none, with `-e`.
+    /// With `-e`, the end offsets at the time this member had no partitions.
     others_end: Option<BTreeMap<TopicPartition, i64>>,
     has_assignment: bool,
     commit_from: Duration,
@@ -165,7 +164,7 @@ struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// Reads and prints until enough came, or nobody wants more.
+    /// Consumes and prints until a limit is reached or the command is interrupted.
     fn read(&mut self, printer: &mut Printer) -> anyhow::Result<()> {
         loop {
             let next = self.next()?;
@@ -238,14 +237,14 @@ impl Member<'_> {
         }))
     }
 
-    /// Everything that was read is written, or it is an error.
+    /// Writes all buffered records to stdout and marks them as written.
     fn flush(&mut self) -> anyhow::Result<()> {
         self.output.flush_all()?;
         self.positions.written(self.output.accepted_bytes());
         self.check_reader()
     }
 
-    /// A reader that has left ends the command, as it would with the next record.
+    /// Fails if stdout was closed, as the next write would.
     fn check_reader(&mut self) -> anyhow::Result<()> {
         let reader = self.output.reader();
         if reader.is_gone {
@@ -255,7 +254,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Waits a little until the reader has taken what stdout has: it may be about to leave.
+    /// Waits briefly for the reader of stdout to drain the pipe: it may be about to exit without doing so.
     fn wait_for_reader(&mut self) -> anyhow::Result<()> {
         let deadline = self.clock.elapsed() + READER_TIMEOUT;
         while self.output.reader().taken_bytes < self.output.accepted_bytes() {
@@ -302,7 +301,7 @@ impl Member<'_> {
         self.restart();
     }
 
-    /// Starts reading the new partitions; later, where the cluster does not say now where they begin.
+    /// Starts reading newly assigned partitions. If their start offsets are unavailable, schedules a retry.
     fn initialize_positions(&mut self) -> anyhow::Result<()> {
         let (partitions, has_warned) =
             (std::mem::take(&mut self.initializing), self.initialize_at.take().is_some());
@@ -323,9 +322,9 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Reading goes on with what is ours now, where it stood.
+    /// Restarts the consumer with the current assignment and positions.
     fn restart(&mut self) {
-        // The old one first: it holds connections that the new one uses.
+        // Drop the old consumer first: it holds connections that the new one needs.
         self.consumer = None;
         self.unprinted = None;
         let assignments = self.positions.assignments();
@@ -334,7 +333,7 @@ impl Member<'_> {
         }
     }
 
-    /// Finds where partitions that are ours now begin, and with `-e` end.
+    /// Looks up the start offsets of newly assigned partitions and, with `-e`, their end offsets.
     fn begin(&mut self, partitions: &[TopicPartition]) -> anyhow::Result<()> {
         let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
         let names: Vec<&str> = names.into_iter().collect();
@@ -354,7 +353,7 @@ impl Member<'_> {
                     starts.insert(partition.clone(), (start, Some(found.offset)));
                 }
                 (Some(Err(code)), _) => bail!("{partition}: {} ({})", code.message(), code.name()),
-                // Gone since it was shared out: the consumer waits for it.
+                // Deleted since it was assigned: the consumer waits for it to reappear.
                 (None, None) => drop(starts.insert(partition.clone(), ((0, -1), None))),
                 (None, Some(id))
                     if self.positions.is_recreated(&partition.topic, id)
@@ -407,7 +406,7 @@ impl Member<'_> {
     }
 
     fn take(&mut self, pulled: Pulled, printer: &mut Printer) -> anyhow::Result<()> {
-        // What a pattern found may go again.
+        // It is not an error if a topic that only matched a pattern is deleted.
         if let Pulled::Failed(partition, _) = &pulled
             && !self.subscription.topics.contains(partition.topic.as_str())
             && self.is_topic_gone(partition)
@@ -436,7 +435,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Whether what was read of a partition is of a topic that is no more: there is nothing to commit it to.
+    /// Whether the topic that was read has been deleted or recreated, so that its offsets can no longer be committed.
     fn is_topic_gone(&mut self, partition: &TopicPartition) -> bool {
         let which = Topics::Named { names: &[partition.topic.as_str()], create: false };
         let Ok(metadata) = self.runtime.block_on(self.cluster.metadata(which)) else { return false };
@@ -452,7 +451,7 @@ impl Member<'_> {
         }
     }
 
-    /// Prints what was fetched, or the first part of it: a reader that takes its time keeps nobody else waiting.
+    /// Prints `fetched`, or only its first part, so that a slow reader of stdout does not block a rebalance.
     fn print(&mut self, fetched: Fetched, printer: &mut Printer) -> anyhow::Result<()> {
         let topic = TopicName::new(&fetched.topic)?;
         let partition = TopicPartition::new(topic, fetched.partition);
@@ -464,14 +463,15 @@ impl Member<'_> {
                 .end_position(&fetched)
                 .map_err(|error| self.notices.explain(error, &fetched, self.output))?;
             if !self.commit_ahead(&partition, position) {
-                // Another member's by now, most likely: what is ours is said next, and this is read again.
+                // The partition has probably been reassigned. The membership reports that next; otherwise it is fetched
+                // again.
                 self.restart();
                 return Ok(());
             }
         }
         let until = self.clock.elapsed() + WRITE_SLICE;
         let is_due = || self.interrupt.is_set() || self.clock.elapsed() >= until;
-        // What is committed already is printed, whatever comes.
+        // Records that are already committed must be printed without pausing.
         let pause: Option<Pause<'_>> = if self.commit == CommitWhen::Before { None } else { Some(&is_due) };
         let outcome = printer.print_until(&fetched, self.output, pause);
         if !matches!(outcome, Err(PrintError::Output(_)))
@@ -488,7 +488,7 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Commits an offset whose records are not written yet; false where that is refused.
+    /// Commits an offset before its records are written. Returns false if the commit fails.
     fn commit_ahead(&mut self, partition: &TopicPartition, (offset, leader_epoch): (i64, i32)) -> bool {
         let committed = Committed { offset, leader_epoch, ..Default::default() };
         let due = BTreeMap::from([(partition.clone(), committed)]);
@@ -500,13 +500,13 @@ impl Member<'_> {
         false
     }
 
-    /// Between two generations nothing can be committed: waits for the news a little.
+    /// Nothing can be committed during a rebalance, so back off briefly.
     fn wait_for_rebalance(&mut self) {
         let clock = Arc::clone(&self.clock);
         self.runtime.block_on(clock.wait(COMMIT_BACKOFF));
     }
 
-    /// Commits what is written, and says what could not be.
+    /// Commits the written offsets of the selected partitions, and reports failures.
     fn commit_written(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
         self.commit_from = self.clock.elapsed() + self.config.group.commit_interval;
         let due = self.positions.to_commit(selected);
@@ -514,7 +514,7 @@ impl Member<'_> {
             return;
         }
         for (partition, why) in self.send_commit(&due, self.config.client.api_timeout) {
-            // While the broker is away the same commit fails every few seconds.
+            // While the broker is down the same commit fails every few seconds; report it once.
             let offset = due.get(&partition).map_or(0, |committed| committed.offset);
             if self.uncommitted.insert(partition.clone(), offset) != Some(offset) {
                 self.output.warn(not_committed(&partition, &due, &why));
@@ -522,7 +522,7 @@ impl Member<'_> {
         }
     }
 
-    /// Commits; what is returned was refused, with the reason. Between two generations it is tried again.
+    /// Commits `due`, retrying during a rebalance. Returns the partitions that failed, with the reason.
     fn send_commit(
         &mut self,
         due: &BTreeMap<TopicPartition, Committed>,
@@ -566,7 +566,8 @@ impl Member<'_> {
                 matches!(code, ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch)
             };
             let is_between = left.keys().any(|partition| outcomes.get(partition).is_some_and(between));
-            // A classic group that rebalances takes commits again only after this member has joined: it must hear.
+            // A rebalancing classic group accepts commits only after this member has rejoined. With `--commit before`,
+            // return so that the caller can handle the rebalance.
             let may_wait =
                 (is_between && self.commit != CommitWhen::Before) || self.membership.identity() != identity;
             if left.is_empty() || !may_wait || self.clock.elapsed() >= deadline {
@@ -580,8 +581,8 @@ impl Member<'_> {
         }
     }
 
-    /// With `-e`: whether everything that is ours is read to its end; where nothing is, whether the others are done.
-    /// Without it whether nothing of what is ours can be read on.
+    /// With `-e`, whether all assigned partitions are read to their ends or, if there are none, whether the other
+    /// members have finished. Without `-e`, whether all assigned partitions have failed.
     fn is_at_end(&mut self) -> anyhow::Result<bool> {
         if !self.ends {
             return Ok(self.initializing.is_empty()
@@ -614,7 +615,7 @@ impl Member<'_> {
         Ok(is_done)
     }
 
-    /// Where every partition that is subscribed to ends now.
+    /// The current end offsets of all subscribed partitions.
     fn ends_of_all(&self) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
         let partitions = self.runtime.block_on(partitions_of(&self.cluster, &self.subscription))?;
         self.offsets(&partitions, LATEST)
@@ -623,19 +624,20 @@ impl Member<'_> {
     fn last_commit_timeout(&self) -> Duration {
         let options = self.cluster.options();
         let least = match self.cluster.bootstrap() {
-            // A holder of the directory that does not answer is an error of its own, so this only waits for busy ones.
+            // If the process that holds the directory is unresponsive, that is a separate error; this only waits for a
+            // busy one.
             Bootstrap::Dial(_) => options.api_timeout,
             Bootstrap::Addresses(_) => LAST_COMMIT_TIMEOUT,
         };
         least.max(options.bootstrap_timeout)
     }
 
-    /// The end, however it came: what stdout took is committed, and the group is left.
+    /// Commits the records that stdout accepted and leaves the group, whatever the `outcome`.
     fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
         self.membership.start_processing();
         let flushed = self.flush().and_then(|()| self.wait_for_reader());
         if flushed.is_err() {
-            // As far as a reader took it, what was flushed before counts.
+            // Commit only the records that the reader of stdout actually consumed.
             let reader = self.output.reader();
             self.positions.rewind_unread(reader.taken_bytes);
         }

@@ -1,4 +1,4 @@
-//! The signals that end a reader in order.
+//! Signal handling for a graceful shutdown.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,11 +7,11 @@ use klamm_cli_base::exit::{Exit, Signals};
 use klamm_cli_base::runtime::Runtime;
 use tokio::sync::Notify;
 
-/// Set by SIGINT, and by SIGTERM and SIGHUP where they are to be heard. A second one ends the process at once.
+/// Set by SIGINT and, optionally, by SIGTERM and SIGHUP. A second signal exits the process immediately.
 #[derive(Default)]
 pub(crate) struct Interrupt {
     is_set: AtomicBool,
-    /// It was not SIGINT: whoever stops us in order shall hear that we did.
+    /// The signal requested a graceful stop, as SIGTERM does, so the exit code is 0.
     is_graceful: AtomicBool,
     set: Notify,
 }
@@ -25,7 +25,7 @@ impl Interrupt {
             let Ok(mut signals) = signals else { return };
             listening.is_graceful.store(signals.next().await == Exit::Done, Ordering::Relaxed);
             listening.raise();
-            // Whoever asks again does not want to wait for a reader, or a broker, that does nothing.
+            // A second signal means that the user does not want to wait for a blocked stdout or broker.
             signals.next().await;
             std::process::exit(Exit::Interrupted.code().into());
         });
@@ -41,12 +41,12 @@ impl Interrupt {
         self.is_set.load(Ordering::Relaxed)
     }
 
-    /// What a command that was interrupted ends with.
+    /// The exit code for the signal that was received.
     pub(crate) fn exit(&self) -> Exit {
         if self.is_graceful.load(Ordering::Relaxed) { Exit::Done } else { Exit::Interrupted }
     }
 
-    /// Resolves once it is set, for one who waits.
+    /// Resolves once a signal has been received. Supports one waiter.
     pub(crate) async fn wait(&self) {
         if !self.is_set() {
             self.set.notified().await;

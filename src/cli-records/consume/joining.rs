@@ -1,4 +1,4 @@
-//! What `consume -g` and `pipe` do before they join their group, with a cluster or with a directory.
+//! Setup that `consume -g` and `pipe` share for joining a group, on a cluster or a log directory.
 
 use std::time::Duration;
 
@@ -12,23 +12,21 @@ use klamm_client::{
 };
 use klamm_protocol::ErrorCode;
 
-/// No network delays the heartbeats of a member on a directory, and after one was killed the next run waits this long.
+/// Shorter than the default: heartbeats to a directory have no network delay, and after a member is killed the next run
+/// must wait for its session to time out.
 const DIRECTORY_SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The way to a group. [`GroupSession::close`] ends it, whatever the outcome of the command.
+/// The connection to a group. Call [`GroupSession::close`] whether or not the command succeeds.
 pub(crate) struct GroupSession {
     pub(crate) cluster: Cluster,
     pub(crate) group: Group,
-    /// Whether the member outlasts any absence of its brokers.
+    /// Whether the member waits indefinitely for unavailable brokers.
     pub(crate) is_patient: bool,
     embedded: Option<Embedded>,
 }
 
 impl GroupSession {
-    /// Connects, and adapts `config` to a member that follows its topics, or `ends` where they do.
-    ///
-    /// # Errors
-    /// Where no broker answers, or the directory is none or cannot be used.
+    /// Connects, and adjusts `config` for a group member. `ends` is `-e`.
     pub(crate) async fn open(
         connection: &Connection,
         config: &mut ClientConfig,
@@ -52,7 +50,7 @@ impl GroupSession {
         Ok(Self { cluster, group, is_patient, embedded })
     }
 
-    /// A topic that is named and missing is a mistake; what a pattern finds may come later.
+    /// A missing topic is an error if it is subscribed to by name; topics that match a pattern may appear later.
     pub(crate) async fn check_topics(&self, subscription: &Subscription) -> anyhow::Result<()> {
         for topic in &subscription.topics {
             let found = self.cluster.topic(topic, false).await;
@@ -63,7 +61,7 @@ impl GroupSession {
         Ok(())
     }
 
-    /// With a directory, everything that was committed is on disk when this returns.
+    /// With a log directory, all commits are synced to disk when this returns.
     pub(crate) async fn close(self) -> anyhow::Result<()> {
         match self.embedded {
             Some(embedded) => embedded.stop().await,
@@ -72,7 +70,7 @@ impl GroupSession {
     }
 }
 
-/// Why a member is none any more.
+/// Converts a membership failure, explaining an authorization failure.
 pub(crate) fn membership_failure(group: &Group, error: MembershipError) -> anyhow::Error {
     match error {
         MembershipError::Client(error) if error.code() == Some(ErrorCode::GroupAuthorizationFailed) => {

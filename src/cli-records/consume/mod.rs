@@ -1,7 +1,8 @@
-//! `klamm consume`: records from topics to standard output.
+//! `klamm consume`: prints the records of topics to standard output.
 //!
-//! Starts at the beginning and follows, unless told otherwise; shows committed records; creates no topic. With
-//! `-e` it ends where the log ended when it began, exactly, whatever markers and holes stand there.
+//! By default it starts at the beginning, follows, and shows only committed records. It never creates a topic. With
+//! `-e` it stops exactly at the end offsets it saw at startup, even if they are preceded by transaction markers or
+//! compaction gaps.
 
 mod assigned;
 mod directory;
@@ -170,17 +171,13 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Wrong usage, no broker, no such topic or partition, records that do not fit the format.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut config = args.connection.client_config(output)?;
     if args.uncommitted {
         config.consumer.isolation = IsolationLevel::ReadUncommitted;
     }
     let mut printer = printer(args, output.is_terminal() && !args.raw)?;
-    // Schemas are asked for between two records, by the thread that prints them.
+    // The printing thread fetches schemas between records, on this runtime.
     let asking = Runtime::new(1)?;
     if args.registry.named().is_some() || !args.conditions.is_empty() {
         let found = asking.block_on(args.registry.found(&args.connection, output))?;
@@ -196,14 +193,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         None => assigned::run(args, config, &mut printer, output),
     };
     printer.selection.conditions.report(output);
-    // Whatever happened: what was read counts.
+    // Write the audit counts even if consuming failed.
     let counted = auditor.map_or(Ok(()), Auditor::close);
     let exit = outcome?;
     counted?;
     Ok(if exit == Exit::Done { Exit::failed_if(printer.selection.has_skipped) } else { exit })
 }
 
-/// What is to be read.
 struct ReadOptions {
     topics: Vec<TopicName>,
     /// Inclusive ranges; none means all.
@@ -230,7 +226,7 @@ fn read_options(args: &Args, now_ms: i64) -> anyhow::Result<ReadOptions> {
             };
             usage(format!("{error}{hint}"))
         })?;
-        // Named twice, it is still read once.
+        // A topic that is named twice is read once.
         if !topics.contains(&topic) {
             topics.push(topic);
         }
@@ -238,7 +234,7 @@ fn read_options(args: &Args, now_ms: i64) -> anyhow::Result<ReadOptions> {
     Ok(ReadOptions { topics, partitions, ends: args.exit || range.end.is_some(), range, tail: args.tail })
 }
 
-/// The last N, as `tail` takes it too: -N.
+/// Parses the N of `--tail`, accepting -N as `tail` does.
 fn last(text: &str) -> Result<usize, String> {
     let count = text.strip_prefix('-').unwrap_or(text);
     count.parse().map_err(|_| "expected a number of records".to_owned())
@@ -274,7 +270,6 @@ fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
     Ok(printer)
 }
 
-/// When a group's commits are made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum CommitWhen {
     After,

@@ -1,4 +1,5 @@
-//! What a reader says on stderr when its topic or its broker goes away, or a partition cannot be read.
+//! The warnings and errors that a consumer prints when a topic is deleted, a broker is unavailable or a partition
+//! cannot be read.
 
 use std::collections::BTreeSet;
 
@@ -13,15 +14,14 @@ use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::print::PrintError;
 
-/// Says each thing once, though every partition reports it, and keeps the exit code that follows from it.
+/// Prints each condition once, even if every partition reports it, and tracks the resulting exit code.
 pub(crate) struct Notices {
-    /// Who reads.
+    /// Identifies the principal in authorization errors.
     client: ClientOptions,
-    /// The group that is read as, if any.
     group: Option<String>,
-    /// Topics that are not there.
+    /// Topics that have been reported as deleted.
     gone: BTreeSet<TopicName>,
-    /// Partitions that have reported the present absence of all brokers.
+    /// Partitions that have reported the current outage of all brokers.
     unreachable: BTreeSet<TopicPartition>,
     has_failed: bool,
     has_damage: bool,
@@ -43,7 +43,6 @@ impl Notices {
         if self.has_damage && !self.has_failed { Exit::Damage } else { Exit::failed_if(self.has_failed) }
     }
 
-    /// Says what there is to say about something that a consumer has pulled.
     pub(crate) fn report(&mut self, pulled: &Pulled, output: &mut Output) {
         match pulled {
             Pulled::Data(_) | Pulled::Ended(_) => {}
@@ -67,7 +66,7 @@ impl Notices {
         }
     }
 
-    /// Something has failed, and has been said.
+    /// Records a failure that the caller has already printed.
     pub(crate) fn fail(&mut self) {
         self.has_failed = true;
     }
@@ -76,7 +75,7 @@ impl Notices {
         self.gone.contains(topic)
     }
 
-    /// The topic exists.
+    /// Records that the topic exists again.
     pub(super) fn found(&mut self, topic: &TopicName) {
         self.gone.remove(topic);
     }
@@ -89,7 +88,7 @@ impl Notices {
         }
     }
 
-    /// A topic that is read has been made again. Where topics have no ids that is a guess.
+    /// Reports a recreated topic. Without topic ids, that is only an inference.
     fn recreated(&mut self, partition: &TopicPartition, topic_id: Uuid, output: &mut Output) {
         self.found(&partition.topic);
         output.warn(match topic_id.is_zero() {
@@ -101,7 +100,7 @@ impl Notices {
         });
     }
 
-    /// A partition cannot be read for now.
+    /// Reports a partition that is temporarily unreadable.
     fn delayed(&mut self, partition: &TopicPartition, error: &ClientError, output: &mut Output) {
         if error.code() == Some(ErrorCode::UnknownTopicOrPartition) {
             return self.deleted(&partition.topic, output);
@@ -109,7 +108,7 @@ impl Notices {
         if !matches!(error, ClientError::NoBroker { .. }) {
             return output.warn(format_args!("{}; retrying", trouble_with(partition, error)));
         }
-        // A partition reports each absence once: a second report means that the brokers were back in between.
+        // A partition reports each outage once, so a second report from it means a new outage.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
             self.unreachable.clear();
             output.warn(format_args!("{partition}: {error}; retrying"));
@@ -117,7 +116,7 @@ impl Notices {
         self.unreachable.insert(partition.clone());
     }
 
-    /// A partition cannot be read any further.
+    /// Reports a partition that has failed permanently.
     fn failed(&mut self, partition: &TopicPartition, error: &ConsumeError, output: &mut Output) {
         match error {
             ConsumeError::Corrupt { next, .. } => {
@@ -141,7 +140,7 @@ impl Notices {
         }
     }
 
-    /// The error that ends a command which could not print `fetched`.
+    /// Converts a failure to print `fetched` into the command's error.
     pub(super) fn explain(&self, error: PrintError, fetched: &Fetched, output: &mut Output) -> anyhow::Error {
         let (topic, partition) = (&fetched.topic, fetched.partition);
         match error {
@@ -166,7 +165,7 @@ impl Notices {
         }
     }
 
-    /// What to do about a damaged batch that ends before `next`.
+    /// Advice for a corrupt batch that ends before offset `next`.
     fn remedy(&self, topic: &str, partition: i32, next: Option<i64>) -> String {
         let verify =
             "run 'klamm verify' on the log directory to find the file and see what a repair would lose";

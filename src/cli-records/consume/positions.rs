@@ -1,44 +1,42 @@
-//! How far a group's partitions are read, written to stdout, and committed.
+//! Tracks how far each assigned partition has been read, written to stdout and committed.
 //!
-//! `committed <= written <= read`, partition by partition: what is read becomes written when stdout has taken all of it,
-//! and only what is written is committed. Where stdout is a pipe whose reader has left, what it did not take out of the
-//! pipe counts as not written.
+//! For each partition, `committed <= written <= read`. Records become written once stdout has accepted them, and only
+//! written records are committed. If stdout is a pipe whose reader has exited, the bytes left in the pipe do not count
+//! as written.
 
 use std::collections::BTreeMap;
 
 use klamm_client::{Assignment, Committed};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-/// Where a partition of ours stands. Offsets are those of the next record.
+/// The state of an assigned partition. Each offset is that of the next record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Position {
-    /// The topic that they count in; zero where the cluster gives topics no ids.
+    /// The topic that the offsets belong to; zero if the cluster has no topic ids.
     topic_id: Uuid,
     start: i64,
     read: i64,
     read_epoch: i32,
     written: i64,
     written_epoch: i32,
-    /// `None` where the group has committed nothing yet.
+    /// `None` if the group has no committed offset.
     committed: Option<i64>,
-    /// Where `-e` ends.
+    /// The end offset for `-e`.
     end: Option<i64>,
     has_ended: bool,
 }
 
-/// The partitions that are ours.
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     of: BTreeMap<TopicPartition, Position>,
-    /// What became written since the last commit, and how many bytes stdout had by then.
+    /// Positions written since the last commit, each with the number of bytes that stdout had accepted by then.
     written: Vec<(u64, TopicPartition, (i64, i32))>,
-    /// The topics that were read, by their names, whose ever their partitions are by now.
+    /// The id of every topic that was read, even if its partitions have since been revoked.
     known: BTreeMap<TopicName, Uuid>,
 }
 
 impl Positions {
-    /// A partition is ours from `start` on, the record before which was of `epoch`, or -1; `committed` is what the
-    /// group has committed, where it has.
+    /// Adds a partition that starts at `start`. `epoch` is the leader epoch of the preceding record, or -1.
     pub(super) fn add(
         &mut self,
         partition: TopicPartition,
@@ -57,19 +55,18 @@ impl Positions {
             written_epoch: epoch,
             committed,
             end,
-            // Beyond the end something is wrong: who reads there finds out.
+            // A start beyond the end does not count as finished: the fetch must report it as out of range.
             has_ended: end == Some(start),
         };
         self.of.insert(partition, position);
     }
 
-    /// Whether another topic of this name was read before.
+    /// Whether a topic with this name but a different id was read before.
     pub(super) fn is_recreated(&self, topic: &TopicName, topic_id: Uuid) -> bool {
         self.known.get(topic).is_some_and(|known| *known != topic_id)
     }
 
-    /// The partition's topic was made again: the new one is read from its beginning, and nothing that was written of the
-    /// old one can be committed any more.
+    /// Restarts a partition of a recreated topic at offset 0, discarding the uncommitted positions of the old topic.
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
         self.written.retain(|(_, written, _)| written != partition);
         if let Some(end) = self.of.get(partition).map(|position| position.end) {
@@ -77,7 +74,7 @@ impl Positions {
         }
     }
 
-    /// The topics that the partitions' offsets count in.
+    /// The ids of the topics that the offsets belong to.
     pub(super) fn topic_ids(&self) -> BTreeMap<TopicName, Uuid> {
         self.of.iter().map(|(partition, position)| (partition.topic.clone(), position.topic_id)).collect()
     }
@@ -101,21 +98,21 @@ impl Positions {
         self.of.values().all(|position| position.has_ended)
     }
 
-    /// Everything below `offset` is read; the record before it was of `epoch`.
+    /// Records that everything below `offset` has been read; `epoch` is the leader epoch of the last record.
     pub(super) fn read(&mut self, partition: &TopicPartition, (offset, epoch): (i64, i32)) {
         if let Some(position) = self.of.get_mut(partition) {
             (position.read, position.read_epoch) = (offset, epoch);
         }
     }
 
-    /// A partition gives no more: its end, or a failure.
+    /// Marks a partition as finished or failed.
     pub(super) fn ended(&mut self, partition: &TopicPartition) {
         if let Some(position) = self.of.get_mut(partition) {
             position.has_ended = true;
         }
     }
 
-    /// Stdout has taken everything that was read: `bytes` since the command began.
+    /// Marks everything read as written. `bytes` is the total that stdout has accepted.
     pub(super) fn written(&mut self, bytes: u64) {
         for (partition, position) in &mut self.of {
             if position.written != position.read {
@@ -126,7 +123,8 @@ impl Positions {
         }
     }
 
-    /// The reader of stdout has left after `bytes`: what lies behind them was written in vain.
+    /// Rewinds the written positions to the first `bytes` of output, which is all that the reader of stdout consumed
+    /// before exiting.
     pub(super) fn rewind_unread(&mut self, bytes: u64) {
         for position in self.of.values_mut() {
             (position.written, position.written_epoch) = (position.committed.unwrap_or(position.start), -1);
@@ -140,8 +138,8 @@ impl Positions {
         }
     }
 
-    /// What is to be committed, of all or of those that are `selected`: where nothing is committed yet, the start too,
-    /// so that the next member begins there, whatever was written meanwhile and wherever it would begin by itself.
+    /// The offsets to commit for the selected partitions. A partition without a committed offset commits its start, so
+    /// that the next member starts there regardless of later appends and of its own `auto.offset.reset`.
     pub(super) fn to_commit(
         &self,
         selected: impl Fn(&TopicPartition) -> bool,
@@ -167,7 +165,6 @@ impl Positions {
         }
     }
 
-    /// What is still to be read, from where.
     pub(super) fn assignments(&self) -> Vec<Assignment> {
         let open = self.of.iter().filter(|(_, position)| !position.has_ended);
         open.map(|(partition, position)| Assignment {
@@ -206,7 +203,7 @@ mod tests {
         assert!(positions.to_commit(|selected| *selected == partition(1)).is_empty());
         positions.committed(&partition(0), 9);
         assert!(positions.to_commit(|_| true).is_empty());
-        // What comes again after a rebalance comes from where it was read to.
+        // After a rebalance, reading resumes at the read position.
         assert_eq!(positions.assignments()[0].start, 20);
     }
 

@@ -1,4 +1,4 @@
-//! Records to stdout: filtered, formatted into one large buffer, written in large pieces.
+//! Filters and formats records, and writes them to stdout in large chunks.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -21,25 +21,24 @@ use super::filter::Filter;
 use super::tail::Tail;
 use crate::audit::Tally;
 
-/// So much is collected before it is written.
+/// The size of a write to stdout.
 const WRITE_BYTES: usize = 128 << 10;
-/// So much where a reader may be slow: what is written at once is waited for at once, whatever happens meanwhile.
-/// Smaller pieces cost pipes speed.
+/// The size of a write to a pipe while group events must be handled, since a write blocks until it completes. Smaller
+/// writes reduce throughput.
 const SLOW_WRITE_BYTES: usize = 16 << 10;
 
-/// Whether printing is to break off between two writes.
+/// Called between writes; returns true if printing should pause.
 pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
 
-/// What a record looks like.
 pub(crate) enum RecordFormat {
     Format(OutputFormat),
     Json,
-    /// JSON without the control characters that it allows.
+    /// JSON that also escapes the control characters that JSON permits.
     TerminalJson,
 }
 
 impl RecordFormat {
-    /// The same with control characters in records escaped.
+    /// The same format, with control characters in records escaped.
     pub(super) fn for_terminal(self) -> Self {
         match self {
             Self::Format(format) => Self::Format(format.for_terminal()),
@@ -47,7 +46,7 @@ impl RecordFormat {
         }
     }
 
-    /// Writes one record; `iteration` is its number, from 0. Where it does not fit the format, half of it may be there.
+    /// Appends one record to `buffer`; `iteration` is its number, from 0. On error, `buffer` may contain part of it.
     pub(crate) fn write(
         &self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
@@ -58,7 +57,7 @@ impl RecordFormat {
             .map_err(|error| error.to_string())
     }
 
-    /// The same, where key and value may be JSON that a schema has made of them.
+    /// Like `write`. `is_decoded` says whether the key and the value are JSON decoded with a schema.
     fn write_decoded(
         &self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
@@ -82,7 +81,7 @@ impl RecordFormat {
     }
 }
 
-/// Prints records until enough are printed.
+/// Prints the selected records, up to a maximum count.
 pub(super) struct Printer {
     pub(super) record_format: RecordFormat,
     pub(super) selection: Selection,
@@ -91,25 +90,24 @@ pub(super) struct Printer {
     /// `-u`.
     pub(super) is_unbuffered: bool,
     pub(super) reading: Reading,
-    /// Reads records by their schemas.
+    /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
-    /// What is counted for the audit: records that were printed or passed over.
+    /// The audit counts, which include records that were filtered out.
     pub(super) tally: Option<Arc<Mutex<Tally>>>,
     pub(super) printed: u64,
-    /// Behind the last record that was printed or passed over, and its batch's epoch, since the last
-    /// [`Printer::print`] began.
+    /// The offset after the last record that was printed or filtered out by the latest [`Printer::print`], and the
+    /// leader epoch of its batch.
     pub(super) position: Option<(i64, i32)>,
-    /// Whether the last [`Printer::print`] broke off at `position`, with more to print.
+    /// Whether the latest [`Printer::print`] paused at `position` with records remaining.
     pub(super) has_paused: bool,
     buffer: Vec<u8>,
 }
 
-/// Which records are printed.
 #[derive(Default)]
 pub(super) struct Selection {
     pub(super) filters: Vec<Filter>,
     pub(super) conditions: Conditions,
-    /// Whether a record was left out because it exceeds a limit of queries.
+    /// Whether a record was skipped because it exceeds a query limit.
     pub(super) has_skipped: bool,
 }
 
@@ -123,7 +121,7 @@ impl Selection {
             && self.conditions.holds(topic, record)?)
     }
 
-    /// Reports a record that exceeds a limit, so that others can follow. A fault of the query would only come again.
+    /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.
     fn skip(
         &mut self,
         fetched: &Fetched,
@@ -144,10 +142,9 @@ impl Selection {
     }
 }
 
-/// What `--tail` has found fault with. It may read a record several times.
+/// The records that `--tail` has already reported, since it may read a record several times.
 pub(super) type ReportedRecords = BTreeSet<(Arc<str>, i32, i64)>;
 
-/// Why printing ended.
 #[derive(Debug)]
 pub(super) enum PrintError {
     Damaged {
@@ -195,17 +192,15 @@ impl Printer {
         }
     }
 
-    /// Whether as many records are printed as were asked for.
     pub(super) fn is_done(&self) -> bool {
         self.printed >= self.count_max
     }
 
-    /// Prints what was fetched.
     pub(super) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {
         self.print_until(fetched, output, None)
     }
 
-    /// Prints what was fetched, in small pieces where stdout is a pipe, until a pause is due behind one of them.
+    /// Prints `fetched` until `pause` returns true after a write. With `pause`, writes to a pipe are small.
     pub(super) fn print_until(
         &mut self,
         fetched: &Fetched,
@@ -241,7 +236,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Where printing `fetched` would end, without printing it.
+    /// The position that printing `fetched` would reach, without printing it.
     pub(super) fn end_position(&mut self, fetched: &Fetched) -> Result<(i64, i32), PrintError> {
         let mut left = self.count_max - self.printed;
         let mut position = fetched.next_position();
@@ -249,7 +244,7 @@ impl Printer {
             return Ok(position);
         }
         let Self { selection, reading, decoder, .. } = self;
-        // Printing counts them.
+        // Restored below, because printing counts these records again.
         let not_json = selection.conditions.not_json;
         let _ = fetched.read(reading, |batch, record| {
             let decoded = decode(decoder, record)?;
@@ -265,7 +260,7 @@ impl Printer {
         Ok(position)
     }
 
-    /// Gives `tail` the records that would be printed.
+    /// Passes the selected records to `tail`.
     pub(super) fn collect(
         &mut self,
         fetched: &Fetched,
@@ -290,7 +285,7 @@ impl Printer {
         })
     }
 
-    /// The usual case: a value and a delimiter.
+    /// The fast path: only the value and a delimiter.
     fn print_values(
         &mut self,
         fetched: &Fetched,
@@ -360,7 +355,7 @@ impl Printer {
         error: QueryError,
         sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
-        // The message stands behind the records before it.
+        // Write the preceding records first, so that the error appears after them.
         sink.write(&mut self.buffer)?;
         self.selection.skip(fetched, offset, error, sink.output)
     }
@@ -378,7 +373,7 @@ impl Printer {
             self.printed,
             &mut self.buffer,
         ) {
-            // Half a record helps nobody.
+            // Discard the partial record.
             self.buffer.truncate(begin);
             return match why {
                 FormatError::Encoding(why) => Err(PrintError::Format { offset: record.offset.0, why }),
@@ -396,13 +391,13 @@ impl Printer {
     }
 }
 
-/// What schemas make of a record.
+/// Decodes a record with its schemas, if there is a decoder.
 fn decode(decoder: &mut Option<Decoder>, record: &RecordRef<'_>) -> Result<Decoded, PrintError> {
     let Some(decoder) = decoder else { return Ok(Decoded::default()) };
     decoder.decode(record).map_err(|why| PrintError::Format { offset: record.offset.0, why })
 }
 
-/// Stdout, and when to leave it alone for a while.
+/// Writes chunks to stdout and checks for a pause after each.
 struct ChunkedWriter<'a> {
     output: &'a mut Output,
     pause: Option<Pause<'a>>,
@@ -414,7 +409,7 @@ impl ChunkedWriter<'_> {
         if self.may_wait() { SLOW_WRITE_BYTES } else { WRITE_BYTES }
     }
 
-    /// Whether somebody has to be heard while a reader takes its time.
+    /// Whether a write can block while there are group events to handle.
     fn may_wait(&self) -> bool {
         self.pause.is_some() && self.output.is_pipe()
     }
@@ -430,7 +425,7 @@ impl ChunkedWriter<'_> {
     }
 }
 
-/// For the audit: what is late.
+/// The audit uses the wall clock to detect late records.
 fn now_ms() -> i64 {
     SystemClock::new().now_ms()
 }

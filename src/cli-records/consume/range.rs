@@ -1,42 +1,40 @@
-//! `-o`: where reading begins and ends.
+//! Parses `-o`, which selects where reading starts and ends.
 //!
 //! ```text
 //! START            beginning  end  N  -N (before the end)  +N (after the beginning)  start+N  end-N  @TIME
 //! START:END        END is exclusive: N  end  end-N  @TIME; a missing START is the beginning
-//! s@TIME, e@TIME   kcat's, given as two flags
+//! s@TIME, e@TIME   kcat's syntax, given as two flags
 //! ```
-//! Records may come late: one that is stamped before an END that is a time can stand anywhere up to the log's end. So
-//! everything up to there is read, and what is stamped outside is left out ([`Range::window`]).
+//! Timestamps can be out of order, so a record older than an END time can be anywhere in the log. The log is therefore
+//! read to its end and filtered by timestamp ([`Range::window`]).
 
 use klamm_types::{UnitError, parse_time};
 
-/// Where reading begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Start {
-    /// So many offsets behind the log's first.
+    /// This many offsets after the log start offset.
     AfterBeginning(i64),
-    /// So many offsets before the log's end.
+    /// This many offsets before the end.
     BeforeEnd(i64),
     Offset(i64),
     /// The first record at or after this time.
     TimeMs(i64),
 }
 
-/// Where reading ends: the first offset that is not read.
+/// The exclusive end of the range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum End {
-    /// So many offsets before the log's end.
+    /// This many offsets before the end.
     Back(i64),
     Offset(i64),
-    /// Only records stamped before this time, wherever they stand.
+    /// Only records with a timestamp before this time, at any offset.
     TimeMs(i64),
 }
 
-/// What `-o` asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Range {
     pub(super) start: Start,
-    /// `None` reads on.
+    /// `None` follows the log.
     pub(super) end: Option<End>,
 }
 
@@ -54,7 +52,7 @@ impl Range {
         Self { start: Start::BeforeEnd(count), end: None }
     }
 
-    /// Reads every `-o` that was given.
+    /// Parses all `-o` flags together.
     pub(super) fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
         match given {
             [] => Ok(Self::default()),
@@ -76,9 +74,9 @@ impl Range {
         }
     }
 
-    /// Reads one `-o`.
+    /// Parses one `-o`.
     fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
-        // Times hold colons themselves: the whole text is tried first, then every colon, from the left.
+        // Times can contain colons, so try the whole text first, then split at each colon from the left.
         if let Some(start) = parse_start(text, now_ms) {
             return Ok(Self { start, end: None });
         }
@@ -105,7 +103,7 @@ impl Range {
         }
     }
 
-    /// The range, unless it runs backwards whatever a partition holds.
+    /// `None` if the range ends before it starts, regardless of the partition's contents.
     fn forward(self) -> Option<Self> {
         let is_backward = match (self.start, self.end) {
             (Start::Offset(start), Some(End::Offset(end)))
@@ -117,8 +115,8 @@ impl Range {
         (!is_backward).then_some(self)
     }
 
-    /// The offsets of one partition that holds `earliest..latest`; `first_at` finds the first record at or
-    /// after a time, as far as there is one. The end is never beyond the log's.
+    /// Resolves the range for a partition that contains `earliest..latest`. `first_at` finds the first offset at or
+    /// after a time. The end is capped at `latest`.
     pub(super) fn resolve<E>(
         &self,
         earliest: i64,
@@ -141,19 +139,19 @@ impl Range {
         Ok((start, end))
     }
 
-    /// The time that must be looked up for the start.
+    /// The timestamp to look up for the start, if any.
     pub(super) fn time(&self) -> Option<i64> {
         if let Start::TimeMs(time) = self.start { Some(time) } else { None }
     }
 
-    /// The timestamps that are meant, where that is not all that stands between start and end.
+    /// The timestamps to filter by, if the end is a time.
     pub(super) fn window(&self) -> Option<std::ops::Range<i64>> {
         let Some(End::TimeMs(until)) = self.end else { return None };
         Some(self.time().unwrap_or(i64::MIN)..until)
     }
 }
 
-/// Whether the colon between the two stands within a time of day: `@18:30` is no range of seconds since 1970.
+/// Whether the colon between the two parts belongs to a time of day: `@18:30` is not a range of epoch seconds.
 fn is_hour_and_minute(before: &str, behind: &str) -> bool {
     let is_hour = |hour: &str| hour.len() <= 2 && number(hour).is_some();
     before.strip_prefix('@').is_some_and(is_hour)
@@ -187,11 +185,11 @@ fn parse_end(text: &str, start: Start, now_ms: i64) -> Option<End> {
     }
     let time = match (text.strip_prefix('@'), start) {
         (Some(time), _) => time,
-        // Behind a time an end is a time, with or without its sign.
+        // After a start time, the end is a time even without `@`.
         (None, Start::TimeMs(_)) => text,
         (None, _) => return number(text).map(End::Offset),
     };
-    // `+1h` counts from the start where that is a time, `-5m` from now.
+    // `+1h` is relative to a start time; `-5m` is relative to now.
     let from = match start {
         Start::TimeMs(start_ms) if time.starts_with('+') => start_ms,
         _ => now_ms,

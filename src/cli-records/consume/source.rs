@@ -1,4 +1,4 @@
-//! Where records come from: a cluster or a directory. Both answer the same questions and give the same things.
+//! One interface for reading records from a cluster or from a log directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -22,16 +22,15 @@ use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 use super::directory;
 use super::range::Range;
 
-/// What is read.
 pub(super) enum Source {
     Cluster { cluster: Cluster, options: ConsumerOptions },
     Directory { directory: Arc<Directory>, is_committed_only: bool, clock: Arc<dyn Clock> },
 }
 
-/// A partition, what it holds, and what of it is wanted.
+/// A partition's available offsets (`earliest..latest`) and the requested part of them.
 pub(super) struct Span {
     pub(super) partition: TopicPartition,
-    /// Zero where it is not known.
+    /// Zero if unknown.
     topic_id: Uuid,
     pub(super) earliest: i64,
     pub(super) latest: i64,
@@ -51,12 +50,12 @@ impl Span {
     }
 }
 
-/// Whether a partition is in one of the inclusive `ranges`; without any, all are.
+/// Whether a partition is in one of the inclusive `ranges`. An empty list selects all.
 pub(super) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
     ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&partition))
 }
 
-/// Starts reading all that `topic` has now, committed or not, from a cluster or a directory.
+/// Starts reading `topic` up to its current end, including uncommitted records.
 pub(crate) async fn read_to_end(
     connection: &Connection,
     topic: &TopicName,
@@ -93,7 +92,7 @@ impl Source {
         Ok(Self::Directory { directory, is_committed_only, clock })
     }
 
-    /// The partitions of `topics` that are wanted: all, or those in the inclusive `ranges`.
+    /// The partitions of `topics` in the inclusive `ranges`, or all if there are no ranges.
     pub(super) async fn partitions(
         &self,
         topics: &[TopicName],
@@ -139,7 +138,7 @@ impl Source {
         for partition in partitions {
             match cluster.leader_now(partition).await {
                 Err(error @ ClientError::Offline { .. }) => drop(offline.insert(partition.clone(), error)),
-                // Asking for the offsets reports it.
+                // The offset lookup that follows reports this error.
                 Err(ClientError::NoBroker { .. }) => break,
                 _ => {}
             }
@@ -147,7 +146,7 @@ impl Source {
         offline
     }
 
-    /// The id and the number of partitions of those `topics` that a cluster has now; none where it does not answer.
+    /// The current id and partition count of each topic that exists. Empty for a directory, or if the request fails.
     pub(super) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
         let Self::Cluster { cluster, .. } = self else { return Vec::new() };
         let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
@@ -161,7 +160,7 @@ impl Source {
         topics.iter().filter_map(count).collect()
     }
 
-    /// What the partitions hold, and where in them `range` begins and ends.
+    /// Looks up each partition's offsets and resolves `range` against them.
     pub(super) async fn spans(
         &self,
         partitions: Vec<TopicPartition>,
@@ -194,7 +193,6 @@ impl Source {
         partitions.into_iter().map(span).collect()
     }
 
-    /// Starts reading.
     pub(super) fn start(&self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
         match self {
             Self::Cluster { cluster, options } => Ok(Consumer::start(cluster, options, assignments)),

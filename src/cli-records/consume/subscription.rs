@@ -1,11 +1,11 @@
-//! Which topics a group's member reads.
+//! Builds a group member's subscription from the command line.
 
 use klamm_cli_base::exit::usage;
 use klamm_client::{ClientError, Cluster, Subscription, Topics};
 use klamm_types::{TopicName, TopicPartition};
 use regex::Regex;
 
-/// Names, and patterns: what begins with `^`, as librdkafka has it.
+/// An argument that begins with `^` is a pattern, as in librdkafka.
 pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow::Result<Subscription> {
     let (patterns, names): (Vec<&String>, Vec<&String>) =
         topics.iter().partition(|topic| topic.starts_with('^'));
@@ -25,7 +25,7 @@ pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow
     Ok(subscription)
 }
 
-/// Every partition that is subscribed to now.
+/// All partitions that currently match the subscription.
 pub(crate) async fn partitions_of(
     cluster: &Cluster,
     subscription: &Subscription,

@@ -1,7 +1,7 @@
-//! `--tail N`: the last N records over all partitions, by timestamp.
+//! `--tail N`: the last N records across all partitions, by timestamp.
 //!
-//! Each partition gives its own last N at most; of all these the newest N are kept. How far back a partition's
-//! last N records begin is found by stepping back further and further: offsets may be markers or holes.
+//! Each partition contributes its last N records, and the newest N of these are kept. Offsets can be transaction
+//! markers or compaction gaps, so a partition is reread from progressively earlier offsets until it yields N records.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -13,18 +13,18 @@ use klamm_client::{Assignment, Fetched, Reading};
 use klamm_record::{BatchBuilder, BatchError, BatchHeader, Compression, ProducerState, RecordRef};
 use klamm_types::TopicPartition;
 
-/// What a record is ordered by: time, then place.
+/// The sort key of a record: timestamp, topic, partition, offset.
 type Order = (i64, Arc<str>, i32, i64);
 
 /// The newest records seen so far.
 pub(super) struct Tail {
     count: usize,
     newest: BinaryHeap<Reverse<(Order, RetainedRecord)>>,
-    /// How many records each partition has given in this round.
+    /// The number of records that each partition yielded in this round.
     found: BTreeMap<(Arc<str>, i32), u64>,
 }
 
-/// A record as a batch of its own.
+/// A record, stored as a single-record batch.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct RetainedRecord {
     bytes: Bytes,
@@ -38,7 +38,7 @@ impl Tail {
         Self { count, newest: BinaryHeap::new(), found: BTreeMap::new() }
     }
 
-    /// Forgets what a partition gave: it is read again, from further back.
+    /// Discards the records of partitions that are about to be reread from an earlier offset.
     pub(super) fn begin(&mut self, partitions: impl IntoIterator<Item = TopicPartition>) {
         for partition in partitions {
             self.newest.retain(|Reverse(((_, topic, number, _), _))| {
@@ -48,7 +48,7 @@ impl Tail {
         }
     }
 
-    /// Takes in what was fetched, as far as `wanted` says.
+    /// Adds the records of `fetched` that `wanted` selects.
     pub(super) fn take<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
@@ -65,7 +65,7 @@ impl Tail {
         read.map(|_| ())
     }
 
-    /// Whether a partition that was read from `start` on must be read from further back: it gave too few.
+    /// The earlier offset to reread a partition from, if it yielded too few records.
     pub(super) fn earlier_start(&self, assignment: &Assignment, earliest: i64, latest: i64) -> Option<i64> {
         let partition = &assignment.partition;
         let name = (partition.topic.as_str().into(), partition.partition);
@@ -77,7 +77,7 @@ impl Tail {
         Some(latest.saturating_sub(span.saturating_mul(4)).max(earliest))
     }
 
-    /// The newest, oldest first.
+    /// The retained records, oldest first.
     pub(super) fn into_fetched(self) -> impl Iterator<Item = Fetched> {
         let sorted = self.newest.into_sorted_vec();
         sorted.into_iter().rev().map(|Reverse(((_, topic, partition, offset), kept))| Fetched {

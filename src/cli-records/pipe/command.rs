@@ -1,7 +1,7 @@
-//! One run of the command: its input is all there before it starts, its output comes as it is written.
+//! Runs the user's command once. Its input is complete before it starts, and its output is streamed.
 //!
-//! It runs in a process group of its own, so that what it has started ends with it. Two threads serve it: one writes, one
-//! reads and waits for its end.
+//! The command runs in its own process group, so that its children are terminated with it. One thread writes its input;
+//! another reads its output and waits for it to exit.
 
 use std::ffi::OsString;
 use std::io::{self, Read as _, Write as _};
@@ -16,24 +16,23 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tokio::sync::mpsc;
 
-/// So much is read at once, and so many pieces wait.
+/// The size of one read of the output, and the number of chunks that can be queued.
 const PIECE_BYTES: usize = 64 << 10;
 const WAITING_MAX: usize = 16;
-/// How long a command that is to end may tidy up.
+/// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// What a command is told about its input, besides the input.
+/// Environment variables that describe the command's input.
 pub(crate) type Variables = [(&'static str, String)];
 
-/// What comes of a command.
 #[derive(Debug)]
 pub(crate) enum CommandEvent {
     Output(Vec<u8>),
-    /// It has ended, and its output is complete.
+    /// The command has exited and its output is complete.
     Ended(io::Result<ExitStatus>),
 }
 
-/// A command that runs. Dropped, it is killed.
+/// A running command. Dropping it kills the process group.
 pub(crate) struct Running {
     event: mpsc::Receiver<CommandEvent>,
     group: Pid,
@@ -46,7 +45,7 @@ impl Running {
         Self::spawn(command(words)?.envs(variables).stdout(Stdio::piped()), input)
     }
 
-    /// Starts `command`; its output comes here only where that is a pipe.
+    /// Starts `command`. Its output is reported only if its stdout is piped.
     pub(crate) fn spawn(command: &mut Command, input: Vec<u8>) -> io::Result<Self> {
         let mut child = command.stdin(Stdio::piped()).process_group(0).spawn()?;
         let group = Pid::from_raw(i32::try_from(child.id()).map_err(io::Error::other)?);
@@ -58,7 +57,7 @@ impl Running {
         Ok(Self { event, group, has_ended: false })
     }
 
-    /// What comes next; nothing follows [`CommandEvent::Ended`].
+    /// The next event. [`CommandEvent::Ended`] is the last.
     pub(crate) async fn next(&mut self) -> CommandEvent {
         let event = self.event.recv().await;
         let event = event.unwrap_or_else(|| {
@@ -68,21 +67,21 @@ impl Running {
         event
     }
 
-    /// Asks it to end, and sees to it.
+    /// Sends SIGTERM, then SIGKILL after the grace period.
     pub(crate) async fn stop(mut self, clock: &Arc<dyn Clock>) {
         self.signal(Signal::SIGTERM);
         let deadline = clock.elapsed() + GRACE;
         while !self.has_ended {
             tokio::select! {
                 _ = self.next() => {}
-                // Dropping it does the rest.
+                // Dropping `self` sends SIGKILL.
                 () = clock.wait_until(deadline) => return,
             }
         }
     }
 
     fn signal(&self, signal: Signal) {
-        // One that has just ended hears nothing.
+        // This fails harmlessly if the command has just exited.
         let _ = killpg(self.group, signal);
     }
 }
@@ -95,7 +94,6 @@ impl Drop for Running {
     }
 }
 
-/// A program with its arguments.
 pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
     let Some((program, arguments)) = words.split_first() else {
         return Err(io::Error::new(io::ErrorKind::InvalidInput, "no command was given"));
@@ -105,7 +103,7 @@ pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
     Ok(command)
 }
 
-/// A command need not read its input to the end: whether it is content, its exit code says.
+/// Write errors are ignored: a command need not read all its input, and only its exit code matters.
 fn feed(mut stdin: ChildStdin, input: &[u8]) {
     let _ = stdin.write_all(input);
 }
@@ -118,7 +116,7 @@ fn listen(mut child: Child, sender: &mpsc::Sender<CommandEvent>) {
                 Ok(0) => break,
                 Ok(count) => {
                     piece.truncate(count);
-                    // Nobody listens to a command that was stopped; it still has to be waited for.
+                    // A stopped command has no receiver, but must still be reaped.
                     let _ = sender.blocking_send(CommandEvent::Output(piece));
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -129,7 +127,7 @@ fn listen(mut child: Child, sender: &mpsc::Sender<CommandEvent>) {
     let _ = sender.blocking_send(CommandEvent::Ended(child.wait()));
 }
 
-/// How a command ended, for people; `None` where it is content.
+/// Describes how a command failed; `None` if it succeeded.
 pub(crate) fn failure_message(status: ExitStatus) -> Option<String> {
     match (status.code(), status.signal()) {
         (Some(0), _) => None,

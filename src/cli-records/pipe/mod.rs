@@ -1,4 +1,5 @@
-//! `klamm pipe`: any program as a step between two topics, exactly once.
+//! `klamm pipe`: an exactly-once consume-transform-produce loop around any program. `processor.rs` explains the
+//! guarantee.
 
 pub(crate) mod command;
 mod partitions;
@@ -138,10 +139,6 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Wrong usage, no broker, a cluster without transactions, a group that cannot be joined.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut config = config(args, output)?;
     let subscription = subscription(std::slice::from_ref(&args.source), config.group.excludes_internal)?;
@@ -206,7 +203,7 @@ async fn open_destination(
 ) -> anyhow::Result<(Producer, TopicHandle)> {
     let (mut producer, _) = Producer::start(cluster.clone(), config.producer.clone())?;
     if config.producer.request_bytes_max == ProducerOptions::default().request_bytes_max {
-        // What the source has taken is the destination's to refuse.
+        // The source topic accepted these records, so leave the size limit to the destination topic.
         producer.send_any_size();
     }
     let is_new = matches!(has_topic(cluster, topic).await, Ok(false));
@@ -219,7 +216,7 @@ async fn open_destination(
     {
         output.warn(warning);
     }
-    // What an instance of the same name has left open is taken back now, not after its time.
+    // Fence any earlier instance with this transactional id and abort its open transaction now, not at its timeout.
     producer.begin().await?;
     Ok((producer, destination))
 }
@@ -237,7 +234,7 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
             usage(format!("'--compression {name}': expected none, gzip, snappy, lz4 or zstd"))
         })?;
     }
-    // One that is started again under its name takes over from itself; others have names of their own.
+    // A restarted static member reuses its transactional id and fences its predecessor. Other members use a random id.
     let instance = match &config.group.instance_id {
         Some(instance) => instance.clone(),
         None => random::id().to_string(),
@@ -257,7 +254,7 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
     })
 }
 
-/// The format string of one side, with the flag that gave it; `None` where delimiters count.
+/// The format string of one direction and the flag that set it; `None` if delimiters apply.
 fn format_of<'a>(
     args: &'a Args,
     own: Option<&'a String>,
@@ -277,7 +274,7 @@ fn check_verbs(format: &str, flag: &str) -> anyhow::Result<()> {
     }
 }
 
-/// What the command reads.
+/// The format of the command's input.
 fn input_format(args: &Args) -> anyhow::Result<RecordFormat> {
     record_format_of(
         format_of(args, args.stdin.as_ref(), "stdin"),
@@ -286,7 +283,7 @@ fn input_format(args: &Args) -> anyhow::Result<RecordFormat> {
     )
 }
 
-/// Records by a format string, given with the name of its flag; else by delimiters.
+/// Builds a record format from a format string and its flag name, or else from delimiters.
 pub(crate) fn record_format_of(
     format: Option<(&str, &str)>,
     delimiter: &str,
@@ -306,7 +303,7 @@ pub(crate) fn record_format_of(
     }
 }
 
-/// What it prints.
+/// The parser for the command's output.
 fn splitter(args: &Args) -> anyhow::Result<Splitter> {
     match format_of(args, args.stdout.as_ref(), "stdout") {
         Some((JSON, _)) => Ok(Splitter::Json),

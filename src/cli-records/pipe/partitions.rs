@@ -1,7 +1,7 @@
-//! The partitions that are ours, what was fetched of them, and which batch is due.
+//! The assigned partitions: their buffered records, their positions, and which batch is due.
 //!
-//! `committed <= position <= fetched`, partition by partition: below `position` everything went through the command, or there
-//! was nothing to go through it. What was fetched stays until its batch is committed, so that it can be tried again.
+//! For each partition, `committed <= position <= fetched_to`. Every record below `position` has been processed. Fetched
+//! data stays buffered until its batch is committed, so that the batch can be retried.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
@@ -13,9 +13,9 @@ use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use crate::consume::RecordFormat;
 
-/// So much input a command gets at most, but for a single record that is larger.
+/// The maximum input for one run of the command, exceeded by at most one record.
 const BATCH_BYTES_MAX: usize = 32 << 20;
-/// So much is kept of all partitions together before batches are due, full or not.
+/// When all partitions together buffer this much, fetching stops and batches are due even if they are not full.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
 /// When a batch is due.
@@ -26,26 +26,26 @@ pub(super) struct BatchPolicy {
     pub(super) every: Duration,
 }
 
-/// Where a partition of ours begins.
+/// The initial state of a newly assigned partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Start {
     pub(super) partition: TopicPartition,
     pub(super) topic_id: Uuid,
-    /// The next offset, and the epoch of the record before it, or -1.
+    /// The next offset, and the leader epoch of the preceding record or -1.
     pub(super) position: (i64, i32),
     pub(super) committed: Option<i64>,
-    /// Where `-e` ends.
+    /// The end offset for `-e`.
     pub(super) end: Option<i64>,
 }
 
-/// What one run of the command gets.
+/// The input of one run of the command.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) input: Vec<u8>,
     pub(super) records: u64,
     /// The offsets of the first and the last record.
     pub(super) offsets: (i64, i64),
-    /// Where the next batch begins.
+    /// The position after this batch.
     pub(super) next: (i64, i32),
 }
 
@@ -55,18 +55,17 @@ struct PartitionState {
     committed: Option<i64>,
     fetched: VecDeque<Fetched>,
     fetched_to: (i64, i32),
-    /// Records that were fetched and not yet processed.
+    /// The number of buffered records.
     records: u64,
-    /// Since when there are any.
+    /// When the current batch started to accumulate.
     since: Duration,
     end: Option<i64>,
     has_ended: bool,
-    /// After a failure nothing is tried before this time.
+    /// The end of the backoff after a failure.
     retry_at: Duration,
     failures: u32,
 }
 
-/// The partitions that are ours.
 #[derive(Default)]
 pub(super) struct Partitions {
     of: BTreeMap<TopicPartition, PartitionState>,
@@ -103,12 +102,11 @@ impl Partitions {
         self.of.is_empty()
     }
 
-    /// Whether every partition has come to its end, and everything before it went through the command.
+    /// Whether every partition has ended and all its records are processed.
     pub(super) fn are_done(&self) -> bool {
         self.of.values().all(|state| state.has_ended && state.fetched.is_empty())
     }
 
-    /// What is still to be fetched, from where.
     pub(super) fn assignments(&self) -> Vec<Assignment> {
         let open = self.of.iter().filter(|(_, state)| !state.has_ended);
         open.map(|(partition, state)| Assignment {
@@ -121,7 +119,7 @@ impl Partitions {
         .collect()
     }
 
-    /// Keeps what was fetched.
+    /// Buffers fetched records.
     pub(super) fn keep(&mut self, fetched: Fetched, now: Duration) -> Result<(), (i64, BatchError)> {
         let Ok(topic) = TopicName::new(&fetched.topic) else { return Ok(()) };
         let Some(state) = self.of.get_mut(&TopicPartition::new(topic, fetched.partition)) else {
@@ -141,14 +139,14 @@ impl Partitions {
         Ok(())
     }
 
-    /// A partition gives no more.
+    /// Marks a partition as finished or failed.
     pub(super) fn ended(&mut self, partition: &TopicPartition) {
         if let Some(state) = self.of.get_mut(partition) {
             state.has_ended = true;
         }
     }
 
-    /// Offsets are missing: reading goes on at another one.
+    /// Records that the consumer's position was reset to `to`.
     pub(super) fn jumped(&mut self, partition: &TopicPartition, to: i64) {
         if let Some(state) = self.of.get_mut(partition) {
             state.fetched_to = (to, -1);
@@ -158,7 +156,7 @@ impl Partitions {
         }
     }
 
-    /// The topic was made again: nothing that is kept is of the new one.
+    /// Restarts a partition of a recreated topic at offset 0, discarding its buffered records.
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
         if let Some(end) = self.of.get(partition).map(|state| state.end) {
             let partition = partition.clone();
@@ -166,17 +164,17 @@ impl Partitions {
         }
     }
 
-    /// Whether so much is kept that nothing more is to be fetched.
+    /// Whether the buffer limit has been reached.
     pub(super) fn are_full(&self) -> bool {
         let all = self.of.values().flat_map(|state| &state.fetched);
         all.map(|fetched| fetched.batches.len()).sum::<usize>() >= KEPT_BYTES_MAX
     }
 
-    /// The partition whose batch has been due for the longest, or else when one will be.
+    /// The partition whose batch has been due the longest or, as the error, the time when the next one is due.
     pub(super) fn due(&self, policy: BatchPolicy, now: Duration) -> Result<TopicPartition, Option<Duration>> {
         let are_full = self.are_full();
         let due_at = |state: &PartitionState| {
-            // What holds no record is passed at once.
+            // Data without records, such as transaction markers, is skipped immediately.
             let is_whole = state.records == 0 || state.records >= policy.records_max || state.has_ended;
             let due =
                 if is_whole || are_full { state.since } else { state.since.saturating_add(policy.every) };
@@ -189,7 +187,7 @@ impl Partitions {
         }
     }
 
-    /// The next batch of a partition, in the form that the command reads.
+    /// Formats the next batch of a partition as the command's input.
     pub(super) fn batch(
         &mut self,
         partition: &TopicPartition,
@@ -223,7 +221,7 @@ impl Partitions {
         Ok(batch)
     }
 
-    /// Everything before `next` went through the command, or there was nothing; `is_committed` where the group knows.
+    /// Moves past `batch`. `is_committed` says whether a transaction committed its offset.
     pub(super) fn advance(
         &mut self,
         partition: &TopicPartition,
@@ -247,7 +245,7 @@ impl Partitions {
         }
     }
 
-    /// The batch was taken back: it is tried again after a pause that `after` so many failures gives.
+    /// Schedules the retry of an aborted batch. `after` maps the number of failures to the backoff, which is returned.
     pub(super) fn failed(
         &mut self,
         partition: &TopicPartition,
@@ -261,7 +259,8 @@ impl Partitions {
         pause
     }
 
-    /// Offsets that no transaction has committed: there was nothing in front of them, or the group has none yet.
+    /// Positions that no transaction has committed: they only skip offsets without records, or the group has no offset
+    /// yet.
     pub(super) fn uncommitted_positions(
         &self,
         selected: impl Fn(&TopicPartition) -> bool,
@@ -283,13 +282,13 @@ impl Partitions {
         }
     }
 
-    /// The topics that the partitions' offsets count in.
+    /// The ids of the topics that the offsets belong to.
     pub(super) fn topic_ids(&self) -> BTreeMap<TopicName, Uuid> {
         self.of.iter().map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect()
     }
 }
 
-/// Why a batch cannot be made.
+/// An error while formatting a batch.
 struct Failure(anyhow::Error);
 
 impl From<anyhow::Error> for Failure {

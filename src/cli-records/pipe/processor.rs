@@ -1,8 +1,8 @@
-//! The loop: partitions come and go, batches run through the command, and what comes of each is committed with its offsets
-//! in one transaction.
+//! The main loop of `pipe`: handles rebalances, runs batches through the command, and commits each batch's output and
+//! offset in one transaction.
 //!
-//! The transaction opens when the command has ended well, or has written more than is held back: a command that fails
-//! costs the cluster nothing, and one that takes long holds up no reader.
+//! Records are sent only after the command has succeeded, or once its output exceeds [`HELD_BYTES_MAX`]. A failing
+//! command therefore usually costs the cluster nothing, and a slow one does not hold back `read_committed` consumers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -26,16 +26,15 @@ use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
 use crate::consume::{Interrupt, Notices, RecordFormat, membership_failure, next_event};
 
-/// So much of a command's output is held back before a transaction is opened for it.
+/// The command's output is buffered up to this size before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;
 /// Pauses after failures of the command, and of the cluster.
 const COMMAND_BACKOFF: Backoff = Backoff { first: Duration::from_secs(1), max: Duration::from_secs(60) };
 const CLUSTER_BACKOFF: Backoff = Backoff { first: Duration::from_millis(100), max: Duration::from_secs(5) };
 
-/// How often a member without partitions looks whether the others are done, with `-e`.
+/// With `-e`, how often a member without partitions checks whether the others have finished.
 const GROUP_PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What follows a command that fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum OnError {
     /// Exit with code 1; the next run starts with the failed batch.
@@ -44,10 +43,9 @@ pub(super) enum OnError {
     Retry,
 }
 
-/// What is to be done.
 pub(super) struct Plan {
     pub(super) command: Vec<OsString>,
-    /// What the command reads and writes.
+    /// The formats of the command's input and output.
     pub(super) input_format: RecordFormat,
     pub(super) splitter: Splitter,
     pub(super) policy: BatchPolicy,
@@ -55,14 +53,14 @@ pub(super) struct Plan {
     pub(super) ends: bool,
 }
 
-/// Why a batch was taken back.
+/// Why a batch was aborted.
 enum AbortReason {
-    /// It is not ours any more, or the pipe shall end.
+    /// The partition was revoked or lost, or a signal arrived.
     Cancelled,
-    /// The command, or what it wrote.
+    /// The command failed, or its output is invalid.
     Command(String),
     Cluster(TransactionError),
-    /// Nothing can go on.
+    /// An error that ends `pipe`.
     Fatal(anyhow::Error),
 }
 
@@ -96,20 +94,19 @@ pub(super) struct Processor<'a> {
     pub(super) state: State,
 }
 
-/// What changes.
 #[derive(Default)]
 pub(super) struct State {
     assigned: Partitions,
-    /// Partitions that are ours and whose begin is not known yet.
+    /// Assigned partitions whose start offset is not known yet.
     initializing: BTreeSet<TopicPartition>,
     pending_starts: Option<PendingStarts>,
     consumer: Option<Consumer>,
     has_assignment: bool,
-    /// Where partitions ended when this member had none, with `-e`.
+    /// With `-e`, the end offsets at the time this member had no partitions.
     others_end: Option<BTreeMap<TopicPartition, i64>>,
-    /// When offsets are committed next that no batch has committed.
+    /// When uncommitted positions are next committed outside a transaction.
     commit_at: Duration,
-    /// It has been said that the begin of the new partitions cannot be found for now.
+    /// Whether the current failure to look up start offsets has been reported.
     has_warned: bool,
     has_warned_of_seconds: bool,
     is_over: bool,
@@ -123,7 +120,6 @@ enum Next {
 }
 
 impl Processor<'_> {
-    /// Works until everything is done, or somebody wants it to end.
     pub(super) async fn run(mut self) -> anyhow::Result<Exit> {
         let outcome = self.all().await;
         self.state.consumer = None;
@@ -132,6 +128,30 @@ impl Processor<'_> {
         outcome.map(|()| self.notices.exit())
     }
 
+    /// Runs batches until the input ends or a signal arrives.
+    ///
+    /// # Exactly once across a rebalance
+    ///
+    /// A batch's output and its input offset are committed in one transaction, so the group's offset is past a batch if
+    /// and only if its output is visible to `read_committed` consumers. A new owner of the partition starts at that
+    /// offset. The remaining danger is two members committing the same batch when a partition moves.
+    ///
+    /// There are two ways to meet a rebalance: delay it until the current batch has committed, or abort the batch.
+    /// `pipe` aborts, because a command can run for minutes and would stall the whole group. Three rules make this
+    /// safe:
+    ///
+    /// 1. Rebalance events are handled while the command runs. If the batch's partition is revoked or lost, the command
+    ///    is terminated and the transaction is aborted. Batches of retained partitions continue.
+    /// 2. Offsets are committed with the member id and generation (or member epoch), read before the last check for
+    ///    rebalance events (see `commit`). The coordinator rejects the commit of a member that has missed a rebalance,
+    ///    for example because it was paused, and the transaction is aborted (KIP-447).
+    /// 3. A new owner fetches its start offsets with `require_stable`, so it waits for any transaction that has a
+    ///    pending offset commit to end (see `starts::find`).
+    ///
+    /// If the outcome of a commit is unknown, the partition is restarted from the group's committed offset.
+    ///
+    /// The cost is that the command can run more than once for a batch. Its output is committed only once, but its side
+    /// effects are repeated.
     async fn all(&mut self) -> anyhow::Result<()> {
         while !self.interrupt.is_set() && !self.state.is_over {
             while let Some(event) = self.membership.try_next() {
@@ -164,8 +184,8 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// With `-e`, whether everything that is ours is done, and what is others' where nothing is; without it, whether nothing
-    /// of it can be read on.
+    /// With `-e`, whether all assigned partitions are finished or, if there are none, whether the other members have
+    /// finished. Without `-e`, whether all assigned partitions have failed.
     async fn is_done(&mut self) -> anyhow::Result<bool> {
         let state = &mut self.state;
         if !state.has_assignment || !state.initializing.is_empty() || !state.assigned.are_done() {
@@ -230,7 +250,8 @@ impl Processor<'_> {
         self.restart();
     }
 
-    /// Finds out where the new partitions begin, beside everything else: it may have to wait for a transaction to end.
+    /// Starts looking up the start offsets of new partitions in the background, as it may have to wait for a
+    /// transaction to end.
     fn begin(&mut self) {
         let partitions: Vec<TopicPartition> = self.state.initializing.iter().cloned().collect();
         self.state.pending_starts = (!partitions.is_empty()).then(|| {
@@ -248,7 +269,7 @@ impl Processor<'_> {
                 starts.into_iter().for_each(|start| self.state.assigned.add(start));
                 self.restart();
             }
-            // That took its time already.
+            // The lookup has already backed off, so retry immediately.
             Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
                 if !std::mem::replace(&mut self.state.has_warned, true) {
                     self.output.warn(format_args!("{error:#}; retrying"));
@@ -260,9 +281,9 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// Reading goes on with what is ours now.
+    /// Restarts the consumer with the current assignment and positions.
     fn restart(&mut self) {
-        // The old one first: it holds connections that the new one uses.
+        // Drop the old consumer first: it holds connections that the new one needs.
         self.state.consumer = None;
         let assignments = self.state.assigned.assignments();
         if !assignments.is_empty() {
@@ -292,7 +313,8 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// Commits what was passed without a record in it; in vain where others have the partitions by now.
+    /// Commits, outside a transaction, positions that skip no unprocessed record. Failures are ignored: the partitions
+    /// may have been reassigned.
     async fn commit_positions(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
         let due = self.state.assigned.uncommitted_positions(selected);
         let identity = self.membership.identity();
@@ -311,7 +333,7 @@ impl Processor<'_> {
         }
     }
 
-    /// One batch: through the command and into the destination, or as if nothing had been.
+    /// Processes one batch: either commits its output and offset, or aborts and leaves it to be retried.
     async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
         let mut batch =
             self.state.assigned.batch(partition, self.plan.policy.records_max, &self.plan.input_format)?;
@@ -356,7 +378,7 @@ impl Processor<'_> {
                     self.output.warn(format_args!("{what}; retrying in {pause}"));
                 }
             }
-            // Between two generations the group takes nothing; whose the partition is, is said next.
+            // A rebalance is in progress. The next membership event tells whether the partition is still assigned.
             AbortReason::Cluster(TransactionError::Rebalanced { .. }) => {
                 assigned.failed(partition, now, |_| CLUSTER_BACKOFF.first);
             }
@@ -366,7 +388,7 @@ impl Processor<'_> {
                     "{partition}, offsets {first} to {last}: {error}; resuming from the group's committed offset"
                 ));
                 self.producer.take_over();
-                // Whether the batch counts, the group's offsets say.
+                // The commit may have succeeded. Reload the group's committed offset to find out.
                 assigned.remove(std::slice::from_ref(partition));
                 self.state.initializing.insert(partition.clone());
                 self.begin();
@@ -433,7 +455,7 @@ impl Processor<'_> {
         self.commit(partition, batch).await
     }
 
-    /// Sends the whole records of what the command has written.
+    /// Sends the complete records in the command's buffered output.
     async fn send(
         &mut self,
         pending: &mut PendingOutput,
@@ -465,7 +487,7 @@ impl Processor<'_> {
                 self.output.warn(format_args!("the command's output: {warning}"));
             }
             let new = NewRecord {
-                // Without a key the order of the source is kept.
+                // Records without a key keep the order of their source partition.
                 partition: record.key.is_none().then(|| partition.partition % count.max(1)),
                 timestamp_ms: record.timestamp_ms.unwrap_or(now_ms),
                 key: record.key.as_deref(),
@@ -493,9 +515,11 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// The batch's records and its offsets count together from now on.
+    /// Commits the batch's output and its offset atomically.
     async fn commit(&mut self, partition: &TopicPartition, batch: &Batch) -> Result<(), AbortReason> {
-        // First the name, then the news: a name that is newer than the news would commit for others.
+        // Read the member epoch before handling rebalance events. In the other order, a rebalance in between would give
+        // us the new epoch without the revocation, and the coordinator would accept a commit for a partition that
+        // another member now owns.
         let identity = self.membership.identity();
         while let Some(event) = self.membership.try_next() {
             self.handle_rebalance(event).await?;
@@ -512,7 +536,7 @@ impl Processor<'_> {
     }
 }
 
-/// What a command has written, on its way.
+/// The command's output that has not been sent yet.
 #[derive(Default)]
 struct PendingOutput {
     has_begun: bool,
@@ -520,7 +544,7 @@ struct PendingOutput {
     records: u64,
 }
 
-/// Where new partitions begin; never where there are none.
+/// The start offsets of new partitions. Never resolves if no lookup is in progress.
 async fn await_starts(pending_starts: &mut Option<PendingStarts>) -> anyhow::Result<Vec<Start>> {
     match pending_starts {
         Some(pending_starts) => pending_starts.await,

@@ -1,4 +1,5 @@
-//! Where partitions begin that have become ours: where the group is, else where `auto.offset.reset` says.
+//! Looks up the start offsets of newly assigned partitions: the group's committed offsets, or else by
+//! `auto.offset.reset`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,8 @@ use klamm_types::TopicPartition;
 use super::partitions::Start;
 use crate::consume::partitions_of;
 
-/// Finds the starts, and with `ends` the ends as they are now. An offset that a transaction is about to commit is waited
-/// for: whoever began it may have been killed, and then it ends with its time.
+/// Looks up the start offsets and, with `ends`, the current end offsets. It waits while a transaction has a pending
+/// offset commit (UNSTABLE_OFFSET_COMMIT); if that producer was killed, this lasts until the transaction times out.
 pub(super) async fn find(
     group: &Group,
     partitions: &[TopicPartition],
@@ -64,7 +65,7 @@ pub(super) async fn find(
     Ok(partitions.iter().map(start).collect())
 }
 
-/// Where every partition that is subscribed to ends now.
+/// The current end offsets of all subscribed partitions.
 pub(super) async fn ends_of_all(
     cluster: &Cluster,
     subscription: &Subscription,
@@ -73,7 +74,7 @@ pub(super) async fn ends_of_all(
     offsets(cluster, &partitions_of(cluster, subscription).await?, LATEST, options).await
 }
 
-/// Whether the group has everything behind it that was there before `ends`.
+/// Whether the group's committed offsets have reached `ends`.
 pub(super) async fn has_reached(
     group: &Group,
     ends: &BTreeMap<TopicPartition, i64>,

@@ -1,4 +1,4 @@
-//! `--delay` and `--at`: the header that keeps a record from share groups until its time, and a topic that honours it.
+//! `--delay` and `--at`: computes the header that delays delivery to share groups, and checks that the topic honors it.
 
 use std::time::Duration;
 
@@ -14,16 +14,15 @@ use klamm_types::print_duration;
 const NOT_KLAMM: &str = "this cluster would deliver the records immediately: only klamm brokers support \
      delayed delivery. Send the records when they are due, without '--delay' and '--at'";
 
-/// When records are due.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Due {
-    /// So long after each was read.
+    /// Relative to the time each record is read.
     After(Duration),
     AtMs(i64),
 }
 
 impl Due {
-    /// When a record is due that is read now, in milliseconds since the Unix epoch.
+    /// The due time of a record read at `now_ms`, in milliseconds since the Unix epoch.
     pub(super) fn at_ms(self, now_ms: i64) -> i64 {
         match self {
             Self::After(delay) => now_ms.saturating_add(delay.as_millis().try_into().unwrap_or(i64::MAX)),
@@ -32,7 +31,8 @@ impl Due {
     }
 }
 
-/// Creates a missing topic so that it delays, and refuses one that does not: a job that runs early cannot be called back.
+/// Creates a missing topic with delayed delivery enabled, and rejects a topic without it: a job that runs early cannot
+/// be undone.
 pub(super) async fn prepare_topic(
     cluster: &Cluster,
     topic: &str,
@@ -67,7 +67,7 @@ pub(super) async fn prepare_topic(
             "topic {topic} would deliver the records immediately; enable delayed delivery with 'klamm configs set \
              topic:{topic} {DELAY_ENABLE}=true'"
         ),
-        // The right to write does not include the right to look.
+        // The WRITE permission does not imply DESCRIBE_CONFIGS.
         Err(error) => {
             output.warn(format_args!(
                 "{error}; the records are delayed only if the topic has {DELAY_ENABLE}=true"
@@ -77,7 +77,7 @@ pub(super) async fn prepare_topic(
     Ok(())
 }
 
-/// After how long a topic deletes records, if it does.
+/// The topic's retention time, if it deletes records by age.
 fn retention_ms(settings: &Settings) -> Option<i64> {
     let deletes = settings.value("cleanup.policy")?.contains("delete");
     settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)

@@ -1,13 +1,13 @@
-//! What the first bytes of an input say about the rest: a byte-order mark, UTF-16, a compressed or binary file.
+//! Detects byte-order marks, UTF-16, and compressed or binary files from the first bytes of an input.
 //!
-//! Only an input that is meant to be lines of text is guessed at. With other delimiters any bytes are data.
+//! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
 use klamm_cli_base::saved::{Mark, unmarked_utf16};
 
-/// So many bytes at the front are looked at.
+/// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
 
-/// How compressed files begin: the signature, the format, and the command that prints what is inside.
+/// The signature, the name and the decompression command of each compression format.
 const COMPRESSED: [(&[u8], &str, &str); 6] = [
     (b"\x1f\x8b", "gzip", "zcat"),
     (b"\x28\xb5\x2f\xfd", "zstd", "zstdcat"),
@@ -17,7 +17,7 @@ const COMPRESSED: [(&[u8], &str, &str); 6] = [
     (b"BZh", "bzip2", "bzcat"),
 ];
 
-/// Refuses UTF-16, of which every line would be wrong. `head` is the front of the input called `name`.
+/// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
     let (verb, encoding) = match (Mark::of(head), unmarked_utf16(head)) {
         (Some(Mark::Utf16Little | Mark::Utf16Big), _) => ("is", "UTF-16"),
@@ -30,15 +30,15 @@ pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
     )
 }
 
-/// False where lines end in a single byte, as those of UTF-16 never do.
+/// False if lines end in a single-byte newline, which rules out UTF-16.
 fn has_wide_line_ends(head: &[u8]) -> bool {
     let newline: &[u8] = if head.starts_with(&[0]) { b"\0\n" } else { b"\n\0" };
     !head.contains(&b'\n') || head.chunks(2).any(|unit| unit == newline)
 }
 
-/// A warning for an input that is plainly no text.
+/// A warning for input that is clearly not text.
 pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
-    // Text may begin with these three letters too.
+    // Text can also begin with "BZh", so check the block header too.
     let is_bzip2 = head.get(4..).is_some_and(|rest| rest.starts_with(b"1AY&SY"));
     let is_it = |(signature, format, _): &&(&[u8], &str, &str)| {
         head.starts_with(signature) && (*format != "bzip2" || is_bzip2)
@@ -60,7 +60,7 @@ pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
     })
 }
 
-/// A warning for a text whose lines end in `\r` alone, as spreadsheets save them for a Macintosh.
+/// A warning for text whose lines end in `\r` only, as in spreadsheet exports for the classic Mac OS.
 pub(super) fn returns_only(name: &str, head: &[u8]) -> Option<String> {
     let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
     has_lines.then(|| {

@@ -1,7 +1,7 @@
-//! How far the input is written when `produce` has to stop, as on a full disk.
+//! Reports how much of the input was written when `produce` stops on a fatal error, such as a full disk.
 //!
-//! Each partition stops by itself, so the written lines need not be a prefix of the input. The report names the last line up
-//! to which nothing is missing, and then what is written behind it.
+//! Partitions fail independently, so the written lines need not be a prefix of the input. The report gives the end of
+//! the complete prefix, then the later lines that were also written.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -11,17 +11,17 @@ use klamm_client::Delivery;
 
 use super::report::InputNames;
 
-/// So many ranges of lines are listed; more are described by partition.
+/// With more ranges of lines than this, the report gives the last line of each partition instead.
 const RANGES_MAX: usize = 10;
 
-/// The records that were acknowledged, and those that the stop has cost.
+/// The records that were acknowledged and those that failed, by tag.
 #[derive(Debug, Default)]
 pub(super) struct Extent {
     /// The last acknowledged record of each partition.
     ends: BTreeMap<(Arc<str>, i32), u64>,
-    /// No more than `buffer.memory` held when it stopped.
+    /// Bounded by what `buffer.memory` held at the time of the error.
     missing: Vec<Range<u64>>,
-    /// The last of the missing records that the broker may have all the same.
+    /// The last failed record that may nevertheless have been written.
     last_uncertain: Option<u64>,
 }
 
@@ -38,7 +38,7 @@ impl Extent {
         self.last_uncertain = self.last_uncertain.max(last.filter(|_| maybe_written));
     }
 
-    /// `written up to line 7 of stdin`, and further lines where that is not all. `unit` is `line` or `record`.
+    /// Returns a summary such as `written up to line 7 of stdin`, and any detail lines. `unit` is `line` or `record`.
     pub(super) fn describe(&mut self, inputs: &InputNames, unit: &str) -> (String, Vec<String>) {
         self.missing.sort_unstable_by_key(|range| range.start);
         let complete = self.missing.first().map_or(0, |range| range.start - 1);
@@ -65,7 +65,7 @@ impl Extent {
         (summary, details)
     }
 
-    /// What lies between the missing ranges, which are sorted, up to the last acknowledged record.
+    /// The gaps between the sorted `missing` ranges, up to the last acknowledged record.
     fn written_after_gap(&self) -> Vec<Range<u64>> {
         let end = self.ends.values().max().map_or(0, |last| last + 1);
         let starts = self.missing.iter().skip(1).map(|range| range.start).chain([end]);

@@ -1,5 +1,5 @@
-//! From input to producer: one thread that reads, cuts and appends, and looks after deliveries, pauses and
-//! interrupts between blocks.
+//! The input loop of `produce`. One thread reads, parses and appends records, and handles delivery reports, idle input
+//! and signals between blocks.
 
 use std::borrow::Cow;
 use std::io::Write as _;
@@ -35,30 +35,30 @@ use super::transaction::{TransactionOptions, TransactionState};
 use super::waker::Waker;
 use crate::audit::Tally;
 
-/// How long `--json` waits for its first line before it creates the topic all the same, for readers that start early.
+/// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What is to be sent, and how.
+/// The inputs and options of one `produce` command.
 pub(super) struct Feed {
     pub(super) splitter: Splitter,
     pub(super) files: Vec<PathBuf>,
-    /// The topic of all records; `None` takes each record's own.
+    /// The topic of all records; `None` uses each record's own.
     pub(super) topic: Option<String>,
     pub(super) fixed: Fixed,
     pub(super) is_report: bool,
     pub(super) is_json: bool,
     pub(super) is_tee: bool,
     pub(super) is_raw: bool,
-    /// The `-b` or `-d` of the command line, for commands that messages suggest.
+    /// The `-b` or `-d` flag, repeated in the commands that messages suggest.
     pub(super) target: String,
     pub(super) count_max: u64,
-    /// When transactions end, where there are any.
+    /// `None` without `--transactional-id`.
     pub(super) commits: Option<TransactionOptions>,
-    /// What makes bytes of keys and values that are JSON.
+    /// The schema serializers for keys and for values.
     pub(super) encoders: (Option<Encoder>, Option<Encoder>),
 }
 
-/// What the command line says of every record.
+/// Record fields that are set on the command line.
 pub(super) struct Fixed {
     pub(super) key: Option<Vec<u8>>,
     pub(super) partition: Option<i32>,
@@ -68,18 +68,19 @@ pub(super) struct Fixed {
     pub(super) keeps_partition: bool,
 }
 
-/// Counts SIGINTs: the first ends the input, the second the wait for acknowledgements.
+/// Counts signals: the first ends the input, the second ends the wait for acknowledgements.
 #[derive(Default)]
 pub(super) struct Interrupt {
     count: AtomicUsize,
-    /// The input is to end here, and what was read of it counts.
+    /// Stop reading, but commit what has been read.
     ends_input: AtomicBool,
     notify: Notify,
 }
 
 impl Interrupt {
-    /// Listens for SIGINT from now on, and rings. In transactions it listens to SIGTERM and SIGHUP, too: one that is left
-    /// open would hold readers back until it times out. An input that is committed in parts then ends with its last part.
+    /// Handles SIGINT. With transactions it also handles SIGTERM and SIGHUP, because a transaction left open would
+    /// block `read_committed` consumers until it times out. With `--commit-every`, a graceful stop commits the last
+    /// part.
     fn listen(runtime: &Runtime, waker: &Arc<Waker>, commits: Option<TransactionOptions>) -> Arc<Self> {
         let interrupt = Arc::<Self>::default();
         let (listening, waker) = (Arc::clone(&interrupt), Arc::clone(waker));
@@ -103,12 +104,12 @@ impl Interrupt {
         self.count.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether nothing more is to be read.
+    /// Whether to stop reading.
     fn ends_input(&self) -> bool {
         self.is_set() || self.ends_input.load(Ordering::Relaxed)
     }
 
-    /// Resolves once there were `count`.
+    /// Resolves once `count` signals have been received.
     pub(super) async fn reached(&self, count: usize) {
         while self.count.load(Ordering::Relaxed) < count {
             self.notify.notified().await;
@@ -116,7 +117,7 @@ impl Interrupt {
     }
 }
 
-/// A feed under way.
+/// The state of a running [`Feed`].
 pub(super) struct Run<'a> {
     pub(super) feed: &'a Feed,
     pub(super) runtime: &'a Runtime,
@@ -133,16 +134,16 @@ pub(super) struct Run<'a> {
     pub(super) output: &'a mut Output,
     /// The topic of all records, once it is open.
     pub(super) topic: Option<TopicHandle>,
-    /// Records, blanks and errors so far: the number of the next record's line, less one.
+    /// The number of records, blank lines and errors so far. It tags each record with its position in the input.
     pub(super) tag: u64,
     sent: u64,
     not_sent: u64,
-    /// Records that end in the first half of a line end of Windows.
+    /// The number of records that end in `\r`.
     returns: u64,
-    /// Whether the current input is plainly no lines of text, which has been said.
+    /// Whether the current input has been reported as not being lines of text.
     is_no_lines: bool,
     has_warned_of_seconds: bool,
-    /// Blank lines without a key, by tag, and their error: they are errors only if more than blank lines follows.
+    /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
     blank_lines: Option<(Range<u64>, String)>,
     now_ms: i64,
     pub(super) open: TransactionState,
@@ -197,14 +198,14 @@ impl Feed {
         };
         let outcome = run.all_inputs();
         let outcome = run.conclude(outcome);
-        // What was read before an error is still sent.
+        // Records read before an error are still sent.
         let flushed = run.flush();
         run.warn_of_carriage_returns();
         run.reporter.conclude(run.output);
         run.advise_on_size();
         outcome?;
         flushed?;
-        // A signal that came after the last commit has changed nothing.
+        // A signal that arrived after the last commit has no effect.
         let is_committed = self.commits.is_some() && !run.open.is_open();
         Ok(match (run.interrupt.is_set() && !is_committed, run.reporter.failed > 0) {
             (true, _) => Exit::Interrupted,
@@ -213,7 +214,7 @@ impl Feed {
     }
 }
 
-/// Passes deliveries on to a thread that may be in `poll`.
+/// Forwards delivery reports to the input thread, which may be blocked in `poll`.
 async fn forward_deliveries(
     mut delivered: mpsc::UnboundedReceiver<Delivery>,
     deliveries: std::sync::mpsc::Sender<Delivery>,
@@ -227,7 +228,7 @@ async fn forward_deliveries(
     }
 }
 
-/// What a schema makes of a key or a value; without one it stays.
+/// Serializes a key or value with its schema, if there is one.
 fn encode<'a>(encoder: Option<&Encoder>, text: Option<&'a [u8]>) -> Result<Option<Cow<'a, [u8]>>, String> {
     Ok(match (encoder, text) {
         (Some(encoder), Some(text)) => Some(encoder.encode(text)?.into()),
@@ -239,12 +240,12 @@ impl Run<'_> {
     fn all_inputs(&mut self) -> anyhow::Result<()> {
         let stdin = [PathBuf::from("-")];
         let files = if self.feed.files.is_empty() { &stdin[..] } else { &self.feed.files };
-        // A file that is missing, or cannot be meant, is found before a topic is created or anything is sent.
+        // Detect missing and UTF-16 files before creating a topic or sending anything.
         let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
         if self.feed.splitter.reads_text() {
             sources.iter().try_for_each(|source| reject_utf16(&source.name, &source.peek()?))?;
         }
-        // JSON lines that turn out to be no records leave no topic behind.
+        // With `--json`, create the topic only once a valid record arrives, so that invalid input creates nothing.
         if !self.feed.is_json || sources[0].wait(&self.waker, Some(FIRST_LINE_TIMEOUT))? == Wake::Nothing {
             self.open_named_topic()?;
         }
@@ -275,7 +276,7 @@ impl Run<'_> {
             || self.reporter.has_halted()
     }
 
-    /// One input to its end.
+    /// Sends one input.
     fn input(&mut self, source: &mut Source, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
         let (mut is_begun, mut searched) = (false, 0);
         while !source.is_exhausted() {
@@ -286,7 +287,7 @@ impl Run<'_> {
             if !source.fill(self.limit.input_bytes()).with_context(|| source.name.clone())? {
                 self.too_long(source)?;
                 searched = 0;
-                // What follows the record may have been read with it.
+                // The data after the skipped record may already be in the buffer.
                 if source.is_exhausted() {
                     break;
                 }
@@ -307,7 +308,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Looks at the first bytes of an input; false where there are too few to tell.
+    /// Examines the first bytes of an input. Returns false if more are needed.
     fn begin_input(&mut self, source: &mut Source) -> anyhow::Result<bool> {
         let (bytes, is_last) = source.bytes();
         if !self.feed.splitter.skips_mark() {
@@ -333,7 +334,7 @@ impl Run<'_> {
         Ok(true)
     }
 
-    /// Appends every whole record that the source holds; returns the bytes they took.
+    /// Appends every complete record in the buffer. Returns the number of bytes consumed.
     fn take_all(&mut self, source: &mut Source) -> anyhow::Result<usize> {
         let (bytes, is_last) = source.bytes();
         let counts_returns = self.feed.splitter.reads_lines() && !self.is_no_lines;
@@ -362,7 +363,7 @@ impl Run<'_> {
                         break;
                     }
                 }
-                // Blank lines, which a format cannot read, are no error at the end of the input.
+                // A format string cannot parse blank lines, but they are allowed at the end of the input.
                 Take::Wrong(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
                     at += if is_last { rest.len() } else { 0 };
                     break;
@@ -389,7 +390,7 @@ impl Run<'_> {
         }
     }
 
-    /// A piece of the input, with its delimiter, is no record.
+    /// Handles malformed input. `piece` includes its delimiter.
     fn no_record(&mut self, piece: &[u8], why: String) {
         let line = self.feed.splitter.terminator().map(|end| piece.strip_suffix(end).unwrap_or(piece));
         if !piece.is_empty() && line.is_some_and(|line| line.trim_ascii().is_empty()) {
@@ -403,7 +404,7 @@ impl Run<'_> {
         self.reporter.unreadable(self.tag, &why, self.output);
     }
 
-    /// More than blank lines follows: those that were held back are errors.
+    /// Reports the deferred blank lines as errors, because more input followed them.
     pub(super) fn reject_blank_lines(&mut self) {
         let Some((tags, why)) = self.blank_lines.take() else { return };
         for tag in tags {
@@ -442,7 +443,7 @@ impl Run<'_> {
             value: value.as_deref(),
         };
         let mut headers = Vec::new();
-        // Most records have none.
+        // Most records have no headers.
         if !(record.headers.is_empty() && fixed.headers.is_empty()) {
             headers
                 .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
@@ -451,7 +452,7 @@ impl Run<'_> {
         }
         let due = fixed.due.map(|due| due.at_ms(self.now_ms).to_string());
         if let Some(due) = &due {
-            // A record that is sent again may bring its old time along.
+            // A record that is being re-sent may already have this header.
             let key: &[u8] = NOT_BEFORE_HEADER.as_ref();
             headers.retain(|header| header.key != key);
             headers.push(HeaderRef { key, value: Some(due.as_bytes()) });
@@ -472,7 +473,7 @@ impl Run<'_> {
         if self.producer.has_room() { Ok(()) } else { self.wait_for_capacity() }
     }
 
-    /// Where a record goes; `None` where it is refused for having no place to go.
+    /// The record's topic; `None` if the record was rejected for lacking a usable one.
     fn topic_of(&mut self, record: &InputRecord<'_>) -> anyhow::Result<Option<TopicHandle>> {
         match (self.topic, &record.topic) {
             (Some(topic), _) => Ok(Some(topic)),
@@ -494,7 +495,7 @@ impl Run<'_> {
         }
     }
 
-    /// A file that Windows saved goes out as it came; whoever did not mean that hears of it.
+    /// Windows line endings are sent unchanged; warn in case that is unintended.
     fn warn_of_carriage_returns(&mut self) {
         if self.returns > 0 {
             self.output.warn(format_args!(
@@ -510,16 +511,14 @@ impl Run<'_> {
         }
     }
 
-    /// A record is not sent.
+    /// Reports the current record as not sent.
     pub(super) fn reject(&mut self, why: &str) {
         self.not_sent += 1;
         self.reporter.not_sent(self.tag, why, self.output);
     }
 
-    // --- waiting ---
-
-    /// Returns when the input has more (or its end), or all is over. A pause longer than `linger.ms` sends
-    /// what is there; what a person types is sent line by line.
+    /// Returns when the input is readable or the run is over. Open batches are sent once the input has been idle for
+    /// `linger.ms`, or immediately if it is a terminal.
     pub(super) fn wait_for_input(&mut self, source: &Source) -> anyhow::Result<()> {
         match source.wait(&self.waker, Some(Duration::ZERO))? {
             Wake::Input => return Ok(()),
@@ -562,12 +561,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// How many records must come to an end, in one way or the other.
+    /// The number of records that must be reported as delivered or failed.
     fn accounted(&self) -> u64 {
         self.sent + self.not_sent
     }
 
-    /// Waits for every acknowledgement; a second interrupt gives up, the first where everything can be taken back.
+    /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
+    /// does.
     pub(super) fn flush(&mut self) -> anyhow::Result<()> {
         let is_transaction = self.feed.commits.is_some();
         let is_abandoned = self.runtime.block_on(async {
@@ -577,7 +577,7 @@ impl Run<'_> {
                 () = self.interrupt.reached(if is_transaction { 1 } else { 2 }) => true,
             }
         });
-        // Flushed means reported, by way of the task that rings.
+        // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
         while !is_abandoned && self.reporter.delivered + self.reporter.failed < self.accounted() {
             match self.deliveries.recv() {
                 Ok(delivery) => self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?,

@@ -1,7 +1,7 @@
-//! `klamm produce`: records from standard input or files to a topic.
+//! `klamm produce`: sends records from standard input or files to a topic.
 //!
-//! Nothing is dropped in silence: empty lines are records, what cannot be sent is named with its line, and the
-//! exit code is 0 only if every record was acknowledged (with `-d`: synced to disk).
+//! Nothing is dropped silently: empty lines are records, each failure is reported with its line number, and the exit
+//! code is 0 only if every record was acknowledged (with `-d`, synced to disk).
 
 mod delay;
 mod encoding;
@@ -35,7 +35,7 @@ use transaction::{CommitInterval, TransactionOptions};
 
 use crate::audit::{AuditArgs, Auditor, Side};
 
-/// How long the input may take that is one transaction: the most that brokers allow unless they are told otherwise.
+/// The default transaction timeout, which is the brokers' default `transaction.max.timeout.ms`.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// Send records from standard input or files to a topic.
@@ -192,11 +192,7 @@ enum AcksArg {
     All,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Wrong usage, no broker, a directory that cannot be used. Records that were not acknowledged are said and
-/// make the exit code 1.
+/// Failed records are reported on stderr and set exit code 1; they do not make this return an error.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let config = config(args, output)?;
     let mut feed = feed(args)?;
@@ -219,15 +215,15 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
     let exit = feed.run(&runtime, cluster, config.producer, tally, output);
-    // Whatever happened: what was taken is to be on disk before anything is said about it.
+    // Sync the log directory before reporting the outcome, even after a failure.
     if let Some(embedded) = embedded {
         runtime.block_on(embedded.stop()).context("the written records may not be synced to disk")?;
     }
-    // Whatever happened: what was acknowledged counts.
+    // Write the audit counts even if producing failed.
     let counted = auditor.map_or(Ok(()), Auditor::close);
     let exit = exit?;
     counted?;
-    // Connections end with the process; nothing is on its way any more.
+    // Nothing is in flight, and connections close with the process.
     runtime.shutdown_timeout(Duration::ZERO);
     Ok(exit)
 }
@@ -277,7 +273,7 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
         None => {}
     }
     if matches!(args.connection.target()?, Target::Dir(_)) {
-        // Another process may take the directory over at any moment: only numbered batches can be sent again safely.
+        // Another process can take over the directory at any time, and only idempotent batches can be retried safely.
         (producer.acks, producer.idempotence) = (Acks::All, None);
     }
     Ok(config)
@@ -334,7 +330,7 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
     })
 }
 
-/// The flag that points another command at the same cluster or directory, with a blank in front.
+/// The flag that selects the same cluster or directory for another command, with a leading space.
 fn target_flag(connection: &Connection) -> String {
     let (flag, value) = match (&connection.bootstrap, &connection.dir) {
         (Some(bootstrap), _) => ("-b", bootstrap.clone()),

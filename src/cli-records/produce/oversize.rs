@@ -1,5 +1,5 @@
-//! Records that are too large: how much input one record may take, how a longer one is stepped over, and which settings
-//! would let it through.
+//! Handles records that are too large: limits the input of one record, skips longer ones, and suggests the settings
+//! that would allow them.
 
 use klamm_cli_base::configs::needed::Settings;
 use klamm_cli_base::format::input::{Resume, Splitter};
@@ -9,23 +9,22 @@ use klamm_metadata::ConfigResourceType;
 use super::feed::{Feed, Run};
 use super::source::Source;
 
-/// What the input of a record may take beside key and value: delimiters, numbers, names of fields.
+/// The allowance for delimiters, numbers and field names in the input of one record.
 const OVERHEAD_BYTES: usize = 64 << 10;
-/// How much longer an encoded record may be than the record. The worst case is JSON for an empty header: 2 bytes become 24,
-/// or 28 with blanks.
+/// The maximum ratio of a record's encoded size to its size. The worst case is an empty header in JSON: 2 bytes become
+/// 24, or 28 with spaces.
 const EXPANSION_MAX: usize = 16;
-/// No record's input is held, or measured, beyond this.
+/// The input of one record is never buffered or measured beyond this size.
 const INPUT_BYTES_MAX: usize = (2 << 30) - 1;
 /// Kafka's default of `socket.request.max.bytes`.
 const REQUEST_BYTES_DEFAULT: usize = 100 << 20;
 
-/// How large one record may be.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SizeLimit {
-    /// `max.request.size`, or more where the limit follows the topic.
+    /// `max.request.size`, or the topic's `max.message.bytes` if that is larger and `follows_topic` is set.
     record_bytes: usize,
     expansion: usize,
-    /// `--json` and `-f` copy records, so unless `max.request.size` is set they send whatever the topic takes.
+    /// `--json` and `-f` are used to copy topics, so they use the topic's limit unless `max.request.size` is set.
     pub(super) follows_topic: bool,
 }
 
@@ -41,14 +40,15 @@ impl SizeLimit {
         }
     }
 
-    /// An input that is longer than this cannot be one record.
+    /// The maximum input size of one record.
     pub(super) fn input_bytes(self) -> usize {
         self.record_bytes.saturating_mul(self.expansion).saturating_add(OVERHEAD_BYTES).min(INPUT_BYTES_MAX)
     }
 }
 
 impl Run<'_> {
-    /// The source holds as much as it may, and no whole record. Either the topic takes more, or the record is left out.
+    /// Handles a full buffer without a complete record: raises the limit if the topic allows it, or else skips the
+    /// record.
     pub(super) fn too_long(&mut self, source: &mut Source) -> anyhow::Result<()> {
         let topic = self.feed.topic.clone().or_else(|| topic_at_front(source.bytes().0));
         if self.limit.follows_topic
@@ -76,7 +76,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Consumes the record at the front; returns its length, and whether its end was found.
+    /// Consumes the first record. Returns its length and whether its end was found.
     fn skip_record(&mut self, source: &mut Source) -> anyhow::Result<(usize, bool)> {
         let is_whole_input = matches!(self.feed.splitter, Splitter::Whole { .. });
         if is_whole_input && let Some(size) = source.size {
@@ -109,13 +109,13 @@ impl Run<'_> {
         }
     }
 
-    /// The topic's `max.message.bytes`, if the cluster tells it.
+    /// The topic's `max.message.bytes`, if it can be described.
     fn topic_limit(&self, topic: &str) -> Option<usize> {
         let settings = Settings::of(&self.cluster, (ConfigResourceType::Topic, topic), None);
         self.runtime.block_on(settings).ok()?.value("max.message.bytes")?.parse().ok()
     }
 
-    /// Says all that has to be raised for the largest record that was too large, so that the next attempt succeeds.
+    /// Prints every setting that must be raised for the largest rejected record, so that the next attempt succeeds.
     pub(super) fn advise_on_size(&mut self) {
         let Some((topic, size)) = self.reporter.oversize.take() else { return };
         let needed = size.saturating_add(OVERHEAD_BYTES).next_multiple_of(1 << 20);
@@ -144,7 +144,7 @@ impl Run<'_> {
     }
 }
 
-/// The topic that a JSON line begins with, as those of `consume --json` and `kcat -J` do.
+/// Extracts the topic from the start of a JSON line printed by `consume --json` or `kcat -J`.
 fn topic_at_front(line: &[u8]) -> Option<String> {
     let rest = line.strip_prefix(b"{\"topic\":")?.trim_ascii_start().strip_prefix(b"\"")?;
     let length = rest.iter().take(256).position(|&byte| byte == b'"')?;

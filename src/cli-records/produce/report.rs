@@ -1,5 +1,5 @@
-//! What became of the records: reports on stdout, complaints on stderr, and the count that decides the exit
-//! code.
+//! Reports the outcome of each record: `--report` lines on stdout, errors on stderr, and the counts that determine the
+//! exit code.
 
 use std::collections::HashSet;
 use std::io::{self, Write as _};
@@ -18,10 +18,10 @@ use super::extent::Extent;
 use super::feed::Feed;
 use crate::audit::Tally;
 
-/// So many complaints are printed; the rest is counted.
+/// Further errors are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;
 
-/// Names inputs by the numbers of their records.
+/// Maps record tags to input names and line numbers.
 #[derive(Debug, Default)]
 pub(super) struct InputNames {
     /// The tag before the first record of each input, and its name.
@@ -33,7 +33,7 @@ impl InputNames {
         self.inputs.push((before, name.to_owned()));
     }
 
-    /// The input that a record is in, and its number there.
+    /// The name of a record's input, and its number in that input.
     pub(super) fn find(&self, tag: u64) -> Option<(&str, u64)> {
         let (before, name) = self.inputs.iter().rev().find(|(before, _)| tag > *before)?;
         Some((name, tag - before))
@@ -58,32 +58,32 @@ impl InputNames {
     }
 }
 
-/// Counts and tells.
 #[derive(Debug, Default)]
 pub(super) struct Reporter {
     is_report: bool,
     is_json: bool,
-    /// What is counted for the audit.
+    /// The audit counts.
     tally: Option<Arc<Mutex<Tally>>>,
     pub(super) inputs: InputNames,
     pub(super) delivered: u64,
     pub(super) failed: u64,
     error_count: u64,
-    /// Whether no JSON line was a record so far. Lines that are none are then likely to share one mistake.
+    /// Whether no JSON line has been valid so far. Until one is, the errors probably have a single cause.
     awaits_record: bool,
-    /// How many such lines followed the first, and the errors of some: they are said only if a record does come.
+    /// The number of invalid lines after the first, and the errors of some. They are printed only if a valid record
+    /// follows.
     withheld: (u64, Vec<String>),
-    /// Who is denied, and the topics of which that was said.
+    /// The principal for authorization errors, and the topics for which one has been printed.
     client: ClientOptions,
     denied: HashSet<Arc<str>>,
     /// The topic and size of the largest record that was too large.
     pub(super) oversize: Option<(String, usize)>,
-    /// The error that stopped everything.
+    /// The fatal error that halted the producer.
     halt: Option<String>,
     extent: Extent,
-    /// What the input is counted in.
+    /// `line` or `record`.
     unit: &'static str,
-    /// Whether nothing is printed before its transaction is committed, and what waits for that.
+    /// Whether reports are buffered in `held` until their transaction commits.
     is_holding: bool,
     held: Vec<u8>,
     line: Vec<u8>,
@@ -104,7 +104,7 @@ impl Reporter {
         }
     }
 
-    /// The transaction is committed: prints what waited for it.
+    /// Prints the buffered reports after a commit.
     pub(super) fn release(&mut self, output: &mut Output) -> io::Result<()> {
         let printed = output.write_all(&self.held);
         self.held.clear();
@@ -112,19 +112,19 @@ impl Reporter {
         output.flush_all()
     }
 
-    /// The transaction is taken back: what waited for it is nowhere.
+    /// Discards the buffered reports after an abort.
     pub(super) fn forget(&mut self) {
         self.held.clear();
     }
 
-    /// A record that was not even sent.
+    /// Reports a record that failed before it was sent.
     pub(super) fn not_sent(&mut self, tag: u64, why: &str, output: &mut Output) {
         self.failed += 1;
         let place = self.inputs.name(tag);
         self.report_error(&format!("{place}: {why}"), output);
     }
 
-    /// A piece of the input that is no record.
+    /// Reports malformed input.
     pub(super) fn unreadable(&mut self, tag: u64, why: &str, output: &mut Output) {
         if !self.awaits_record {
             return self.not_sent(tag, why, output);
@@ -140,7 +140,7 @@ impl Reporter {
         }
     }
 
-    /// The input is of the right kind, so each line that was no record has a fault of its own.
+    /// Called for a valid record: the input has the right format, so the withheld errors are printed.
     pub(super) fn found_record(&mut self, output: &mut Output) {
         if std::mem::take(&mut self.awaits_record) {
             let (count, errors) = std::mem::take(&mut self.withheld);
@@ -157,7 +157,7 @@ impl Reporter {
         }
     }
 
-    /// Whether an error has come that every further record would meet too.
+    /// Whether a fatal error has occurred, which every further record would hit too.
     pub(super) fn has_halted(&self) -> bool {
         self.halt.is_some()
     }
@@ -186,7 +186,7 @@ impl Reporter {
         Ok(())
     }
 
-    /// Counts for the audit what was acknowledged, and what may have been written all the same.
+    /// Adds acknowledged records, and records with an unknown outcome, to the audit counts.
     fn count(&mut self, delivery: &Delivery, now_ms: i64) {
         let Some(tally) = self.tally.clone() else { return };
         let delivered = match &delivery.outcome {
@@ -209,7 +209,7 @@ impl Reporter {
         }
     }
 
-    /// Says how many failed, where any did.
+    /// Prints a summary of the failures, if any.
     pub(super) fn conclude(&mut self, output: &mut Output) {
         if self.error_count > PRINTED_ERRORS_MAX {
             output.error(format_args!("… and {} more errors", self.error_count - PRINTED_ERRORS_MAX));
@@ -228,7 +228,7 @@ impl Reporter {
 
     fn report_extent(&mut self, error: &str, output: &mut Output) {
         if self.is_holding {
-            // What counts is what was committed, and that is said with the transaction's end.
+            // In a transaction only committed records matter, and the abort message reports those.
             return output.error(error);
         }
         let (summary, details) = self.extent.describe(&self.inputs, self.unit);
@@ -254,7 +254,7 @@ impl Reporter {
         }
         let topic = &delivery.topic;
         match (&error.cause, error.code()) {
-            // That is said once, with the transaction's end.
+            // The abort is reported once, when the transaction ends.
             (DeliveryCause::TransactionAborted, _) => {}
             (_, Some(code @ ErrorCode::TopicAuthorizationFailed)) => {
                 if self.denied.insert(Arc::clone(topic)) {
@@ -277,7 +277,7 @@ impl Reporter {
         }
     }
 
-    /// One message for each reason that the broker gives for single records. They cost their whole batch.
+    /// One message for each of the broker's per-record errors. Such an error fails the whole batch.
     fn record_errors(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
         let tags: Vec<u64> = delivery.tags.iter().collect();
         let message = |alike: &[(usize, String)]| {
@@ -297,7 +297,7 @@ impl Reporter {
         messages
     }
 
-    /// One line a record.
+    /// Prints one `--report` line for each record.
     fn print(
         &mut self,
         delivery: &Delivery,

@@ -1,5 +1,4 @@
-//! Input in large blocks, without giving up short waits: a pause of the input is seen, so that what came
-//! before it can be sent.
+//! Reads input in large blocks, and detects when it is idle so that buffered records can be sent.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek as _};
@@ -15,17 +14,16 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use super::encoding::HEAD_BYTES;
 use super::waker::Waker;
 
-/// A block: as large as is read at once.
+/// The initial buffer size.
 const BLOCK_BYTES: usize = 256 << 10;
 
-/// One input.
+/// A file, or standard input.
 pub(super) struct Source {
-    /// How it is called in messages.
+    /// The name used in messages.
     pub(super) name: String,
     file: File,
-    /// Whether a person types.
     pub(super) is_terminal: bool,
-    /// How large it is, where that is known.
+    /// Known only for a regular file.
     pub(super) size: Option<u64>,
     buffer: Vec<u8>,
     start: usize,
@@ -57,7 +55,7 @@ impl Source {
         })
     }
 
-    /// The first bytes of a file, without consuming them; of what is no file nothing can be known yet.
+    /// The first bytes of a regular file, without consuming them. Empty for other inputs.
     pub(super) fn peek(&self) -> anyhow::Result<Vec<u8>> {
         if self.size.is_none() {
             return Ok(Vec::new());
@@ -69,8 +67,8 @@ impl Source {
         Ok(head)
     }
 
-    /// Whether the bytes at hand may hold a whole record. The first `searched` of them are known to hold none, so one can
-    /// only have come with a `terminator` behind them: a long record is searched once, not once for every block.
+    /// Whether the buffer may contain a complete record. Its first `searched` bytes contain none, so only the rest is
+    /// searched for `terminator`. This keeps the cost of a long record linear.
     pub(super) fn may_have_record(&self, searched: usize, terminator: Option<&[u8]>) -> bool {
         let (bytes, is_last) = self.bytes();
         let Some(terminator) = terminator.filter(|_| !is_last && searched >= BLOCK_BYTES) else {
@@ -84,12 +82,11 @@ impl Source {
         (self.start, self.is_at_end) = (self.end, true);
     }
 
-    /// Whether everything is consumed.
     pub(super) fn is_exhausted(&self) -> bool {
         self.is_at_end && self.start == self.end
     }
 
-    /// What was read and not consumed, and whether nothing follows it.
+    /// The unconsumed bytes, and whether the input ends after them.
     pub(super) fn bytes(&self) -> (&[u8], bool) {
         (&self.buffer[self.start..self.end], self.is_at_end)
     }
@@ -98,15 +95,14 @@ impl Source {
         self.start += count;
     }
 
-    /// Waits until a read would not wait, the bell rings, or `timeout` (if any) is over. A regular file is
-    /// always ready.
+    /// Waits until the input is readable, the waker fires or `timeout` expires. A regular file is always readable.
     pub(super) fn wait(&self, waker: &Waker, timeout: Option<Duration>) -> io::Result<Wake> {
         let timeout = timeout
             .map_or(PollTimeout::NONE, |timeout| PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX));
         let events = PollFlags::POLLIN;
         let mut fds = [PollFd::new(self.file.as_fd(), events), PollFd::new(waker.as_fd(), events)];
         match poll(&mut fds, timeout) {
-            // The signal that interrupted rings the bell next.
+            // The signal handler triggers the waker next.
             Ok(0) | Err(Errno::EINTR) => Ok(Wake::Nothing),
             Ok(_) if fds[0].any() == Some(true) => Ok(Wake::Input),
             Ok(_) => {
@@ -117,7 +113,7 @@ impl Source {
         }
     }
 
-    /// Reads more behind what is there, up to `limit` bytes in all; false where the limit is reached.
+    /// Reads more input, growing the buffer up to `limit` bytes. Returns false if the buffer is full at the limit.
     pub(super) fn fill(&mut self, limit: usize) -> io::Result<bool> {
         if self.start > 0 {
             self.buffer.copy_within(self.start..self.end, 0);
@@ -134,7 +130,7 @@ impl Source {
         let count = loop {
             match self.file.read(&mut self.buffer[self.end..]) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                // Some terminals and sockets are not blocking though nobody here asked for it.
+                // An inherited terminal or socket can be in non-blocking mode.
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(true),
                 outcome => break outcome?,
             }
@@ -145,14 +141,13 @@ impl Source {
     }
 }
 
-/// Why a wait is over.
+/// Why [`Source::wait`] returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Wake {
-    /// The input has more, or its end.
+    /// The input has data or has ended.
     Input,
-    /// Somebody rang.
     Waker,
-    /// The time is up.
+    /// The timeout expired.
     Nothing,
 }
 

@@ -1,4 +1,4 @@
-//! Opening the topics that records go to, which creates those that are missing.
+//! Opens the destination topics, creating those that are missing.
 
 use klamm_cli_base::configs::needed::has_topic;
 use klamm_cli_base::denial::{explain, is_denial};
@@ -9,7 +9,7 @@ use super::delay::prepare_topic;
 use super::feed::Run;
 
 impl Run<'_> {
-    /// Opens the topic that the command line names, if it names one.
+    /// Opens the topic given on the command line, if any.
     pub(super) fn open_named_topic(&mut self) -> anyhow::Result<Option<TopicHandle>> {
         let (None, Some(name)) = (self.topic, &self.feed.topic) else { return Ok(self.topic) };
         let topic = self.open_topic(name)?;
@@ -24,7 +24,7 @@ impl Run<'_> {
         Ok(self.topic)
     }
 
-    /// Opens the topic that a record names; `None` where the record is refused for it.
+    /// Opens the topic given in a record. On a non-fatal error, rejects the record and returns `None`.
     pub(super) fn open_record_topic(&mut self, name: &str) -> anyhow::Result<Option<TopicHandle>> {
         match self.open_topic(name) {
             Ok(topic) => Ok(Some(topic)),

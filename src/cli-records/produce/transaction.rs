@@ -1,4 +1,4 @@
-//! `--transactional-id`: all of the input counts or nothing of it; with `--commit-every`, part by part.
+//! `--transactional-id`: sends the whole input in one transaction or, with `--commit-every`, in several.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -14,16 +14,16 @@ use klamm_types::{parse_duration, print_duration};
 
 use super::feed::Run;
 
-/// How long an abort is waited for after a fatal error, which the coordinator is likely to meet too.
+/// How long to wait for an abort after a fatal error, which probably affects the coordinator too.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often the disk is looked at while a transaction does not begin.
+/// How often free disk space is checked while waiting for a transaction to begin.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 const DISK_FULL: &str =
     "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
-/// When a part of the input is committed: `1000` records, or `10s`.
+/// The value of `--commit-every`: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CommitInterval {
     Records(u64),
@@ -46,34 +46,32 @@ impl FromStr for CommitInterval {
     }
 }
 
-/// What the command line says of transactions.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TransactionOptions {
     pub(super) every: Option<CommitInterval>,
-    /// After so long the broker takes a transaction back.
+    /// `transaction.timeout.ms`.
     pub(super) timeout: Duration,
 }
 
-/// The transaction that is open.
 #[derive(Debug, Default)]
 pub(super) struct TransactionState {
     is_open: bool,
-    /// When its first record came.
+    /// When the first record of the current transaction was appended.
     since: Option<Duration>,
     records: u64,
-    /// The last record that is committed, by its tag.
+    /// The tag of the last committed record.
     committed: u64,
 }
 
 impl TransactionState {
-    /// Whether there is one, or was one that did not come to its commit.
+    /// Whether a transaction was begun and not committed.
     pub(super) fn is_open(&self) -> bool {
         self.is_open
     }
 }
 
 impl Run<'_> {
-    /// Begins a transaction, where there are to be any.
+    /// Begins a transaction, if the producer is transactional.
     pub(super) fn begin(&mut self) -> anyhow::Result<()> {
         if self.feed.commits.is_some() {
             let is_directory = matches!(self.cluster.bootstrap(), Bootstrap::Dial(_));
@@ -90,7 +88,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A record is part of the transaction; it may be the last one.
+    /// Counts a record, and commits if it completes a `--commit-every` part.
     pub(super) fn add_to_transaction(&mut self) -> anyhow::Result<()> {
         let Some(commits) = self.feed.commits else { return Ok(()) };
         self.open.since.get_or_insert_with(|| self.clock.elapsed());
@@ -101,19 +99,19 @@ impl Run<'_> {
         }
     }
 
-    /// When the transaction has to end, whatever comes.
+    /// The time until the transaction must be ended.
     pub(super) fn due_in(&self) -> Option<Duration> {
         let (commits, since) = (self.feed.commits?, self.open.since?);
         let timeout = match commits.every {
             None => commits.timeout,
-            // A part that does not come to its number, since the input pauses, is committed before it is taken back.
+            // If the input stalls, commit an incomplete part before the coordinator aborts it.
             Some(CommitInterval::Records(_)) => commits.timeout / 2,
             Some(CommitInterval::Time(time)) => time.min(commits.timeout / 2),
         };
         Some((since + timeout).saturating_sub(self.clock.elapsed()))
     }
 
-    /// Ends the transaction where its time has come.
+    /// Commits a part that is due. Without `--commit-every`, fails once the transaction has timed out.
     pub(super) fn end_if_due(&mut self) -> anyhow::Result<()> {
         match self.feed.commits {
             Some(commits) if self.due_in() == Some(Duration::ZERO) => match commits.every {
@@ -130,7 +128,7 @@ impl Run<'_> {
     }
 
     fn commit(&mut self) -> anyhow::Result<()> {
-        // An interrupt still finds everything to be taken back, until the coordinator is asked.
+        // A signal can still abort the transaction until EndTxn is sent.
         self.flush()?;
         if self.interrupt.is_set() || self.reporter.failed > 0 {
             return Ok(());
@@ -141,7 +139,7 @@ impl Run<'_> {
         Ok(self.reporter.release(self.output)?)
     }
 
-    /// Everything is read, or something has failed: the transaction is committed, or taken back.
+    /// Commits the last transaction, or aborts it if anything failed.
     pub(super) fn conclude(&mut self, outcome: anyhow::Result<()>) -> anyhow::Result<()> {
         if self.feed.commits.is_none() {
             return outcome;
@@ -153,7 +151,7 @@ impl Run<'_> {
         self.reporter.forget();
         let aborted = self.runtime.block_on(async {
             tokio::select! {
-                // Whoever fenced us has ended the transaction.
+                // If this producer was fenced, the transaction has already been aborted.
                 aborted = self.producer.abort() => matches!(aborted, Ok(()) | Err(TransactionError::Fenced { .. })),
                 () = self.interrupt.reached(2) => false,
                 () = self.clock.wait(ABORT_TIMEOUT), if self.reporter.has_halted() => false,
@@ -168,7 +166,7 @@ impl Run<'_> {
             0 => "no records were committed".to_owned(),
             last => format!("the records after {} were not committed", self.reporter.inputs.name(last)),
         };
-        // Whoever reads only what is committed waits for the end of what is open.
+        // An open transaction blocks `read_committed` consumers, so warn if it may still be open.
         let rest = match (is_certain, self.feed.commits) {
             (false, Some(commits)) => {
                 format!(
@@ -197,8 +195,8 @@ impl Run<'_> {
     }
 }
 
-/// Resolves once the disk of a directory's broker is seen to be full. A coordinator that cannot write only says that it is
-/// not the coordinator, which would be retried for a minute.
+/// Resolves once the disk of the embedded broker is full. A coordinator that cannot write only returns NOT_COORDINATOR,
+/// which would be retried for a minute.
 async fn full_disk(cluster: &Cluster) {
     let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
         (Some(total), Some(usable)) => {

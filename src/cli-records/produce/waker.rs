@@ -1,14 +1,14 @@
-//! A bell that a thread in `poll` hears: a delivery came, or an interrupt.
+//! A self-pipe that wakes the input thread from `poll` when a delivery report or a signal arrives.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Rings once however often it is pulled, until it is silenced.
+/// Multiple wakeups are coalesced until the waker is reset.
 pub(super) struct Waker {
     read: PipeReader,
     write: PipeWriter,
-    /// Whether the one byte is in the pipe, so that it can never be full.
+    /// Whether a byte is in the pipe. There is at most one, so a write never blocks.
     is_woken: AtomicBool,
 }
 
@@ -20,12 +20,12 @@ impl Waker {
 
     pub(super) fn wake(&self) {
         if !self.is_woken.swap(true, Ordering::SeqCst) {
-            // Both ends are ours: the write cannot fail.
+            // We own both ends of the pipe, so the write cannot fail.
             let _ = (&self.write).write_all(&[0]);
         }
     }
 
-    /// After [`Waker::as_fd`] became readable: whoever rings from now on is heard again.
+    /// Re-arms the waker. Call it only after [`Waker::as_fd`] has become readable.
     pub(super) fn reset(&self) -> io::Result<()> {
         (&self.read).read_exact(&mut [0])?;
         self.is_woken.store(false, Ordering::SeqCst);

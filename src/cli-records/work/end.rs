@@ -1,7 +1,8 @@
-//! For `-e`, whether the group has finished the records that were there at the start; for the guard, how many are left.
+//! Measures the share group's progress: whether it has finished the records that existed at startup (for `-e`), and how
+//! many jobs remain (for the guard).
 //!
-//! An empty fetch does not show that: the partition may be another member's, or its leader still loading. The group's
-//! offsets do.
+//! An empty fetch proves nothing, because the partition may be assigned to another member or its leader may still be
+//! loading. The group's offsets are used instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,13 +11,13 @@ use klamm_client::{ClientError, Group, ShareOffset};
 use klamm_protocol::in_flight::InFlight;
 use klamm_types::TopicPartition;
 
-/// Between two looks at the offsets.
+/// The interval between two queries of the offsets.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Partitions that are not known to be finished, each with its lag without delayed records, if the cluster tells it.
+/// The partitions not known to be finished, each with its lag excluding delayed records, if the cluster reports it.
 pub(super) type Unfinished = Vec<(TopicPartition, Option<i64>)>;
 
-/// Looks after a pause; brokers that are away get the time of one call.
+/// Queries the offsets after a pause, retrying for up to `default.api.timeout.ms`.
 pub(super) async fn unfinished_partitions(
     group: Group,
     ends: BTreeMap<TopicPartition, i64>,
@@ -35,12 +36,12 @@ pub(super) async fn unfinished_partitions(
     for (partition, end) in ends {
         let offset = match offsets.get(&partition) {
             Some(Ok(offset)) => *offset,
-            // Nothing may be done yet.
+            // Assume that nothing has been processed.
             _ => ShareOffset { start: None, lag: Some(end) },
         };
         let is_own =
             |one: &&InFlight| *one.topic == *partition.topic.as_str() && one.partition == partition.partition;
-        // Delayed records hold the start offset back.
+        // Delayed records hold back the start offset.
         let own = in_flight.iter().find(is_own);
         let start = offset.start.max(own.map(|one| one.first_due_offset));
         if start.is_none_or(|start| start < end) && offset.lag.is_none_or(|lag| lag > 0) {
@@ -50,14 +51,14 @@ pub(super) async fn unfinished_partitions(
     Ok(open)
 }
 
-/// How many records of the topic are due and not finished, where the cluster tells.
+/// The number of records that are due and unfinished, if the cluster reports it.
 pub(super) async fn backlog(group: Group, topic: String) -> Option<u64> {
     let ends = super::setup::ends(group.cluster(), &topic).await.ok()?;
     let open = unfinished_partitions(group, ends).await.ok()?;
     open.into_iter().map(|(_, lag)| lag.map(|lag| u64::try_from(lag).unwrap_or(0))).sum()
 }
 
-/// Whether another try may get past the error. A broker that has just been replaced may not be known yet.
+/// Whether a retry may succeed. A broker that was just replaced may not be in the metadata yet.
 fn is_transient(error: &ClientError) -> bool {
     error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
 }

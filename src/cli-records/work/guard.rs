@@ -1,8 +1,9 @@
-//! Keeps a command that has never succeeded from emptying the queue.
+//! Prevents a command that has never succeeded from emptying the queue.
 //!
-//! Until a job succeeds, one that would be rejected or given up stays locked instead. The first success shows that the command
-//! works, and the verdicts are sent. Where none comes, the jobs go back without using up a delivery, so that the same line may be
-//! run any number of times. One or two failed jobs say too little about the command, and are given up.
+//! Until a job succeeds, jobs that would be rejected or archived stay locked. The first success shows that the command
+//! works, and the held acknowledgements are sent. If no job succeeds, the jobs are released without counting the
+//! delivery, so the same command line can be run any number of times. One or two failed jobs say too little about the
+//! command, and are discarded as usual.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,31 +12,32 @@ use anyhow::Context as _;
 use klamm_client::{Acknowledge, BrokerError, Group, OffsetRange};
 use klamm_types::{TopicName, TopicPartition, plural};
 
-/// A queue of so many jobs may fail as a whole.
+/// A queue of at most this many jobs is allowed to fail completely.
 const SMALL_QUEUE_JOBS: u64 = 2;
-/// Kafka's default of `share.delivery.count.limit`, for a worker that may not look at its group's settings.
+/// Kafka's default `share.delivery.count.limit`, used if the worker is not authorized to describe the group's
+/// configuration.
 const DELIVERIES_MAX_DEFAULT: i16 = 5;
-/// After so long without a record, the rest of the queue is out of this worker's reach: other members have it, or it lies beyond
+/// After this long without a record, the rest of the queue is out of reach: other members hold it, or it lies beyond
 /// `share.partition.max.record.locks`.
 const DRAINED_AFTER: Duration = Duration::from_secs(3);
 
-/// What becomes of the jobs of one run of the command.
+/// The acknowledgement for the jobs of one run of the command.
 pub(super) struct Verdict {
-    /// With the delivery count of each.
+    /// Each job with its delivery count.
     pub(super) jobs: Vec<(OffsetRange, i16)>,
     pub(super) acknowledge: Acknowledge,
-    /// Where the command has failed: the place and how it ended.
+    /// If the command failed, a message with the job's offset and the exit status.
     pub(super) failure: Option<String>,
 }
 
-/// What to do about the jobs that are held.
+/// What to do with the held jobs.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     /// Another job may still succeed.
     Wait,
-    /// The queue is small: send the verdicts.
+    /// The queue is small: send the held acknowledgements.
     Discard,
-    /// End the worker, and put the jobs back.
+    /// Stop the worker and return the jobs to the queue.
     Stop,
 }
 
@@ -44,7 +46,7 @@ pub(super) struct Guard {
     deliveries_max: i16,
     held: Vec<Verdict>,
     held_jobs: u64,
-    /// Jobs that were given up because the queue was small.
+    /// The number of jobs that were discarded because the queue was small.
     archived: u64,
 }
 
@@ -54,7 +56,7 @@ impl Guard {
         Self { deliveries_max, held: Vec::new(), held_jobs: 0, archived: 0 }
     }
 
-    /// Whether a job with this delivery count is lost when it is released.
+    /// Whether releasing a job with this delivery count would archive it.
     pub(super) fn is_last(&self, count: i16) -> bool {
         count >= self.deliveries_max
     }
@@ -68,24 +70,24 @@ impl Guard {
         self.held_jobs > 0
     }
 
-    /// Whether more jobs have failed than a small queue has.
+    /// Whether more jobs have failed than a small queue contains.
     pub(super) fn has_many(&self) -> bool {
         self.archived + self.held_jobs > SMALL_QUEUE_JOBS
     }
 
-    /// Hands out the verdicts, which are to be sent.
+    /// Removes the held verdicts; the caller must send them.
     pub(super) fn take(&mut self) -> Vec<Verdict> {
         self.archived += std::mem::take(&mut self.held_jobs);
         std::mem::take(&mut self.held)
     }
 
-    /// Whether the queue is small, with `backlog` unfinished jobs, the held ones among them.
+    /// Whether the queue is small. `backlog` is the number of unfinished jobs, including the held ones.
     pub(super) fn is_small(&self, backlog: u64) -> bool {
         self.archived + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS
     }
 
-    /// For a worker that has nothing else to do, and has got no record for `drained_for`. With few failures it waits up to
-    /// `others_wait` for other members to finish the rest.
+    /// Decides for an idle worker that has received no record for `drained_for`. If few jobs have failed, it waits up
+    /// to `others_wait` for other members to finish the rest.
     pub(super) fn decide(
         &self,
         backlog: Option<u64>,
@@ -104,7 +106,7 @@ impl Guard {
         }
     }
 
-    /// Why the worker ends.
+    /// The error message for stopping with held jobs.
     pub(super) fn failure_message(&self, program: &str) -> String {
         let first = self.held.iter().find_map(|verdict| verdict.failure.as_deref());
         let first = first.map(|failure| format!(" ({failure})")).unwrap_or_default();
@@ -115,8 +117,9 @@ impl Guard {
         )
     }
 
-    /// For brokers that count every delivery: resets the group to the first held job of each partition in which a job was on its
-    /// last one. True where there was such a partition. Jobs behind it that were finished earlier come again, too.
+    /// For brokers that count every delivery: resets the group to the first held job of each partition that had a job
+    /// on its last delivery. Returns whether there was such a partition. Later jobs that were already completed are
+    /// redelivered too.
     pub(super) async fn restore(&self, group: &Group, topic: &str) -> anyhow::Result<bool> {
         let mut partitions: BTreeMap<i32, (i64, bool)> = BTreeMap::new();
         for (span, count) in self.held.iter().flat_map(|verdict| &verdict.jobs) {
@@ -135,7 +138,7 @@ impl Guard {
         let places: Vec<_> =
             starts.iter().map(|(partition, first)| format!("{partition} from offset {first}")).collect();
         let reset = async {
-            // An unfinished job may stand before the held ones.
+            // An unfinished job may precede the held ones.
             let offsets = group.share_offsets().await?;
             for (partition, first) in &mut starts {
                 let start = offsets.get(partition).and_then(|offset| offset.as_ref().ok()?.start);

@@ -1,4 +1,4 @@
-//! One run of the command: whether it can be started at all, and what it is told of its records.
+//! Starts the command for a job: checks that it is executable, and builds its input and environment.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -17,28 +17,28 @@ use nix::unistd::{AccessFlags, access};
 use super::Args;
 use crate::pipe::command::{Running, command};
 
-/// Key and headers get so much of an environment. Linux starts no program that has a variable above 128 KiB.
+/// The environment space for key and headers. Linux cannot execute a program with a variable larger than 128 KiB.
 const ENVIRONMENT_BYTES_MAX: usize = 64 << 10;
 const KEY: &str = "KLAMM_KEY";
 const HEADER: &str = "KLAMM_HEADER_";
 const OMITTED: &str = "KLAMM_OMITTED";
-/// So much of a script the kernel reads to find its interpreter.
+/// The number of bytes that the kernel reads to find a script's interpreter.
 const HEAD_BYTES: usize = 256;
 
-/// A record that is locked for this worker.
+/// A record that this worker has acquired.
 pub(super) struct Delivery {
     pub(super) span: OffsetRange,
     pub(super) count: i16,
     pub(super) timestamp_ms: i64,
-    /// What the command reads.
+    /// The record, formatted as the command's input.
     pub(super) input: Vec<u8>,
     pub(super) key_and_headers: BTreeMap<String, String>,
 }
 
-/// Starts the command, and gives it the input of `records`.
+/// Starts the command with `records` as its input.
 pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running> {
     let mut command = command(&args.command)?;
-    // A worker that a job has started must not pass that job's record on.
+    // A worker started by a job must not pass on that job's variables.
     for (name, _) in std::env::vars_os() {
         let own = name.to_string_lossy();
         if own.starts_with(HEADER) || [KEY, OMITTED].contains(&own.trim_end_matches("_BASE64")) {
@@ -61,8 +61,9 @@ pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running
     Running::spawn(&mut command, inputs.concat())
 }
 
-/// A record's key and headers as variables, such that no record can keep the command from starting. Of headers that come to
-/// the same variable the last one counts, as with Kafka's `lastHeader`; the others are counted as omitted.
+/// Converts a record's key and headers to environment variables, such that no record can prevent the command from
+/// starting. If several headers map to the same variable, the last one wins, as with Kafka's `lastHeader`, and the
+/// others are counted as omitted.
 pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String> {
     let letter =
         |byte: &u8| if byte.is_ascii_alphanumeric() { char::from(byte.to_ascii_uppercase()) } else { '_' };
@@ -89,8 +90,8 @@ pub(super) fn key_and_headers(record: &RecordRef<'_>) -> BTreeMap<String, String
     variables
 }
 
-/// Looks for what would keep the program from starting. To find it out with a record in hand costs that record one of
-/// its deliveries, each time that a supervisor starts the worker again.
+/// Checks that the program can be started. Finding out only after acquiring a record would cost that record a delivery
+/// each time a supervisor restarts the worker.
 pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
     let Some(program) = words.first() else { return Ok(()) };
     let (name, is_path) = (program.display(), program.as_bytes().contains(&b'/'));
@@ -110,7 +111,7 @@ pub(super) fn check_program(words: &[OsString]) -> anyhow::Result<()> {
         }
     };
     let mut head = [0; HEAD_BYTES];
-    // A program need not be readable.
+    // An executable need not be readable.
     let Ok(length) = File::open(found).and_then(|mut file| file.read(&mut head)) else { return Ok(()) };
     let head = &head[..length];
     if let Some(line) = head.strip_prefix(b"#!") {

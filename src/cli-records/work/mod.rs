@@ -1,7 +1,7 @@
-//! `klamm work`: a topic as a queue of jobs, and any program as the worker.
+//! `klamm work`: uses a topic as a job queue, with any program as the worker.
 //!
-//! `setup` prepares the share group, `worker` is the loop, `job` one run of the command, `end` what `-e` waits for and `tally`
-//! what it prints; `guard` keeps a mistyped command from emptying the queue.
+//! `setup` prepares the share group, `worker` is the main loop, and `job` starts the command. `end` and `tally`
+//! implement `-e` and its summary. `guard` prevents a mistyped command from emptying the queue.
 
 mod end;
 mod guard;
@@ -137,10 +137,6 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Wrong usage, no broker, a cluster without share groups, a command that cannot be started.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     check(args)?;
     let format = args.format.as_deref().or(args.json.then_some(JSON)).map(|format| (format, "format"));

@@ -1,4 +1,5 @@
-//! Before the first job: whether the cluster has share groups, where a new group begins, and its dead letters.
+//! Prepares the share group before the first job: checks that the cluster supports it, and configures its start offset
+//! and dead-letter topic.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ use klamm_types::{TopicName, TopicPartition};
 use super::Args;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
-/// With Kafka's defaults a new group would skip the jobs that wait, and run those that a transaction took back.
+/// With Kafka's defaults, a new group would skip existing jobs and run jobs from aborted transactions.
 const NEW_GROUP_CONFIGS: [(&str, &str); 2] =
     [(OFFSET_RESET, "earliest"), ("share.isolation.level", "read_committed")];
 const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
@@ -26,11 +27,11 @@ const NAME_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 /// A group that is ready to be joined.
 pub(super) struct Queue {
     pub(super) group: Group,
-    /// How often a record is delivered at most, where the cluster tells.
+    /// `share.delivery.count.limit`, if it can be described.
     pub(super) deliveries_max: Option<i16>,
-    /// Jobs that are rejected or given up are copied to a topic.
+    /// Whether rejected and archived jobs are copied to a dead-letter topic.
     pub(super) has_dead_letters: bool,
-    /// With `-e`: where the partitions end that have records.
+    /// With `-e`, the end offsets of the non-empty partitions.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
 }
 
@@ -51,7 +52,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     if kind.is_some_and(|kind| kind != "share") {
         bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
     }
-    // The right to work in a group does not include the right to look at its settings.
+    // The READ permission on a group does not imply DESCRIBE_CONFIGS.
     let settings = Settings::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
     if let Some(letters) = &args.dead_letters {
         set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
@@ -71,7 +72,8 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
 }
 
-/// Lets a new group begin with the first record. True where the group may begin at the end although nobody chose that.
+/// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset
+/// without the user having chosen that.
 async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_new: bool) -> bool {
     if let Some(settings) = settings {
         let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
@@ -122,7 +124,7 @@ async fn set_dead_letters(
     set_for_group(cluster, group.id(), &wanted).await
 }
 
-/// Where the partitions end that have records.
+/// The end offsets of the non-empty partitions.
 pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
     let (name, known) = (TopicName::new(topic)?, cluster.topic(topic, false).await?);
     let all: Vec<_> =

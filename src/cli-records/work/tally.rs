@@ -1,4 +1,4 @@
-//! The count that `-e` prints at the end.
+//! The summary that `-e` prints on exit.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,13 +6,13 @@ use std::fmt;
 use klamm_client::{Acknowledge, OffsetRange};
 use klamm_types::plural;
 
-/// What has become of the jobs that this worker was given.
+/// The outcomes of the jobs that this worker received.
 #[derive(Default)]
 pub(super) struct Tally {
     done: u64,
     rejected: u64,
     archived: u64,
-    /// A job counts once, however often it is delivered.
+    /// A set, so that a job counts once however often it is delivered.
     unfinished: BTreeSet<OffsetRange>,
 }
 
@@ -21,7 +21,7 @@ impl Tally {
         self.unfinished.insert(job);
     }
 
-    /// Counts a verdict; a release ends a job where it `is_last` delivery.
+    /// Counts an acknowledgement. A release archives the job if this is its last delivery.
     pub(super) fn add(&mut self, job: OffsetRange, verdict: Acknowledge, is_last: bool) {
         let count = match verdict {
             Acknowledge::Accept => &mut self.done,

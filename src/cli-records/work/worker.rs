@@ -1,4 +1,5 @@
-//! The worker's loop: it asks for as many records as it can start commands for, and turns exit codes into verdicts.
+//! The worker's main loop: fetches as many records as it has free command slots for, and turns exit codes into
+//! acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -25,23 +26,23 @@ use super::tally::Tally;
 use crate::consume::RecordFormat;
 use crate::pipe::command::{CommandEvent, failure_message};
 
-/// The exit code that rejects.
+/// The exit code that rejects a record.
 const REJECT: i32 = 2;
 /// A shell's exit codes for a program that cannot be run, and for one that is not found.
 const NOT_STARTED: [i32; 2] = [126, 127];
-/// With `-e`, a partition whose lag nobody tells counts as finished after so long without a record.
+/// With `-e`, a partition with unknown lag is considered finished after this long without a record.
 const IDLE_WITHOUT_LAG: Duration = Duration::from_secs(3);
-/// And any other after so long: by then the session and the locks of a dead member have run out.
+/// Any other partition is abandoned after this long; by then the session and locks of a dead member have expired.
 const IDLE_WITH_LAG: Duration = Duration::from_secs(75);
 
-/// What has run beside the loop.
+/// The result of a background task.
 enum Done {
-    /// A command; without a status, one that was told to end.
+    /// A command has exited. There is no status if the worker terminated it.
     Job(Vec<Delivery>, Option<io::Result<ExitStatus>>),
-    /// `--retry-after` is over.
+    /// `--retry-after` has elapsed.
     Pause(OffsetRange),
     Progress(Result<Unfinished, ClientError>),
-    /// For the guard: how many jobs are not finished.
+    /// The number of unfinished jobs, for the guard.
     Backlog(Option<u64>),
 }
 
@@ -52,25 +53,25 @@ pub(super) struct Worker<'a> {
     consumer: ShareConsumer,
     clock: Arc<dyn Clock>,
     output: &'a mut Output,
-    /// Records without a verdict. One that a new leader delivers meanwhile is not started a second time.
+    /// Records that are not acknowledged yet. If a new leader redelivers one meanwhile, it is not started twice.
     unacknowledged: BTreeSet<OffsetRange>,
-    /// Those of them that wait for a command.
+    /// The unacknowledged records that are waiting for a command slot.
     ready: VecDeque<Delivery>,
     tasks: JoinSet<Done>,
     running: u64,
-    /// How many deliveries may still go to a command; 0 once the worker is to end.
+    /// The number of deliveries that may still be started; 0 once the worker is stopping.
     left: u64,
     received: u64,
-    /// How many runs have ended with [`NOT_STARTED`], until one has not.
+    /// The number of runs that exited with [`NOT_STARTED`]; `None` once any run has not.
     false_starts: Option<u32>,
-    /// Until a job has succeeded.
+    /// `None` once a job has succeeded.
     guard: Option<Guard>,
-    /// A [`Done::Backlog`] is under way.
+    /// Whether a [`Done::Backlog`] task is in progress.
     is_counting: bool,
-    /// How many records wait for `--retry-after`.
+    /// The number of records waiting for `--retry-after`.
     pausing: u64,
     tally: Tally,
-    /// Tells the commands to end.
+    /// Terminates the running commands.
     stop: watch::Sender<()>,
     signalled: Option<Exit>,
     has_failed: bool,
@@ -110,7 +111,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Works to the end. After a failure, too, the commands that run come to their end, and their verdicts count.
+    /// Runs until done. Even after an error, running commands finish and their records are acknowledged.
     pub(super) async fn run(mut self, mut signals: Signals) -> Exit {
         if self.args.exit {
             self.poll_progress();
@@ -129,7 +130,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Leaves the group. What the guard still holds then goes back to the queue.
+    /// Leaves the group. Jobs that the guard still holds return to the queue.
     async fn finish(mut self) -> Exit {
         if let Some(guard) = self.guard.as_ref().filter(|guard| guard.is_holding() && !guard.has_many()) {
             let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone()).await;
@@ -239,7 +240,7 @@ impl<'a> Worker<'a> {
 
     fn start_jobs(&mut self) -> anyhow::Result<()> {
         while self.running < self.args.jobs && self.left > 0 && !self.ready.is_empty() {
-            // A last delivery runs alone: no record is given up for another's fault.
+            // A last delivery runs alone, so that no record is archived because of another.
             let most = self.args.batch.min(self.left).try_into().unwrap_or(usize::MAX);
             let count =
                 self.ready.iter().take(most).take_while(|record| !self.is_last(record.count)).count().max(1)
@@ -260,7 +261,7 @@ impl<'a> Worker<'a> {
                 Done::Job(records, None)
             });
         }
-        // Other workers shall not wait for these until the last command here has ended.
+        // Release these now, so that other workers need not wait for the running commands.
         if self.left == 0 {
             let records = Vec::from(std::mem::take(&mut self.ready));
             self.abandon(&records);
@@ -268,7 +269,7 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Gives the verdict on a command's records.
+    /// Acknowledges a command's records according to its exit status.
     fn on_job_exit(
         &mut self,
         records: &[Delivery],
@@ -276,7 +277,7 @@ impl<'a> Worker<'a> {
     ) -> anyhow::Result<()> {
         self.running -= 1;
         let status = status.transpose().inspect_err(|_| self.abandon(records))?;
-        // Every command that prints would fail from now on, through no fault of its record.
+        // With stdout closed, every command that prints would fail regardless of its record.
         let is_unread = self.output.reader().is_gone;
         if is_unread {
             self.left = 0;
@@ -289,7 +290,7 @@ impl<'a> Worker<'a> {
         };
         let not_started = status.code().filter(|code| NOT_STARTED.contains(code));
         self.false_starts = not_started.and(self.false_starts).map(|count| count + 1);
-        // Once may be the record's fault.
+        // A single occurrence may be caused by the record.
         if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
             self.abandon(records);
             bail!(
@@ -322,7 +323,7 @@ impl<'a> Worker<'a> {
         format!("{place}, delivery {}: {} {failure_message}", first.count, self.program())
     }
 
-    /// Gives records back after `--retry-after`, or at the end.
+    /// Releases records after `--retry-after`, or when the worker exits.
     fn retry(&mut self, records: &[Delivery], failure: &str) {
         let pause = self.args.retry_after;
         match pause.is_zero() || self.left == 0 {
@@ -339,7 +340,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Gives back records on which the command has no verdict. The worker ends after this.
+    /// Releases records that the command did not process. The worker stops afterward.
     fn abandon(&mut self, records: &[Delivery]) {
         for record in records {
             let verdict = Verdict {
@@ -351,7 +352,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Sends a verdict after which jobs do not come again, unless the guard holds it.
+    /// Sends an acknowledgement that prevents redelivery, unless the guard holds it.
     fn discard(&mut self, verdict: Verdict) {
         let Some(guard) = &mut self.guard else { return self.send(verdict) };
         let had_many = guard.has_many();
@@ -383,7 +384,7 @@ impl<'a> Worker<'a> {
         jobs.into_iter().for_each(|(span, _)| self.decide(span, acknowledge));
     }
 
-    /// Whether the guard holds jobs, and the worker has no others.
+    /// Whether the only jobs that the worker has are those held by the guard.
     fn only_holds(&self) -> bool {
         self.running == 0 && self.pausing == 0 && self.guard.as_ref().is_some_and(Guard::is_holding)
     }
@@ -398,7 +399,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Whether a record with this delivery count does not come again, as far as is known.
+    /// Whether this delivery count is the last one, as far as the limit is known.
     fn is_last(&self, count: i16) -> bool {
         match &self.guard {
             Some(guard) => guard.is_last(count),

@@ -1,9 +1,9 @@
-//! Answers without records where records may be.
+//! Interprets empty Fetch responses below the end offset.
 //!
-//! Compaction leaves holes, and nothing is ever sent of them. But a broker also sends nothing where the records are in
-//! remote storage and did not come in time (`remote.fetch.max.wait.ms`), with the same high watermark and no error. So a
-//! hole is taken for one where a batch stands behind it, or where the broker has said nothing several times over, with
-//! time to find something, and says that what it has on its own disk reaches as far back.
+//! Compaction leaves gaps for which the broker sends nothing. But it also sends nothing, with no error and the same
+//! high watermark, if records in remote storage did not arrive within `remote.fetch.max.wait.ms`. A gap is therefore
+//! assumed only if a later batch follows it, or if several responses in a row were empty and the offset is in the
+//! broker's local log.
 
 use std::time::Duration;
 
@@ -16,23 +16,23 @@ use super::partition_state::PartitionState;
 use crate::cluster::{Cluster, Lane};
 use crate::error::ClientError;
 
-/// So many answers in a row prove something; all but the first had [`super::ConsumerOptions::fetch_wait_max`].
+/// The number of consecutive empty responses needed. All but the first waited for
+/// [`crate::ConsumerOptions::fetch_wait_max`].
 const EMPTY_FETCHES_MIN: u32 = 3;
-/// `ListOffsets`: the first offset that the broker has on its own disk, and the first version that can ask for it.
+/// The ListOffsets timestamp for the local log start offset, and the first version that supports it.
 const EARLIEST_LOCAL: i64 = -4;
 const EARLIEST_LOCAL_FROM: i16 = 8;
 
-/// What an answer without records says.
 pub(super) enum EmptyFetch {
-    /// Nothing stands before this offset.
+    /// There are no records before this offset.
     Gap(i64),
-    /// Nothing yet: it is asked again.
+    /// Fetch again.
     Inconclusive,
-    /// Enough: what is there does not come.
+    /// The records exist but were not delivered in time.
     TimedOut(ConsumeError),
 }
 
-/// One more answer without records at the place's position, though its end is shown.
+/// Handles an empty response for a partition whose end offset is visible but not yet reached.
 pub(super) async fn classify(
     context: &FetchContext,
     state: &mut PartitionState,
@@ -56,8 +56,8 @@ pub(super) async fn classify(
     })
 }
 
-/// Whether an offset lies before what the leader has on its own disk. Leaders that cannot say so have no remote storage
-/// that Kafka knows of.
+/// Whether an offset is below the leader's local log start offset. A leader too old to report that has no tiered
+/// storage.
 pub(crate) async fn is_remote(
     cluster: &Cluster,
     partition: &TopicPartition,

@@ -1,25 +1,25 @@
-//! The leader epochs of what was read: what a leader is asked to compare with its own log.
+//! The leader epochs of the records consumed, used to find where a truncated log diverges (KIP-320).
 
 use super::Assignment;
 
-/// So many epochs are remembered; of older records nobody takes anything back.
+/// The number of epochs to remember. Older records are assumed never to be truncated.
 const EPOCHS_MAX: usize = 64;
 
-/// Epochs in ascending order, each with the offset of its first record that was read.
+/// Epochs in ascending order, each with the first offset read in it.
 #[derive(Debug, Clone, Default)]
 pub(super) struct EpochHistory {
     epochs: Vec<(i32, i64)>,
-    /// Reading never steps back behind this offset.
+    /// The position never rewinds below this offset.
     floor: i64,
 }
 
 impl EpochHistory {
-    /// The epoch of the last record, -1 where it is not known.
+    /// The epoch of the last record, or -1 if unknown.
     pub(super) fn last_epoch(&self) -> i32 {
         self.epochs.last().map_or(-1, |(epoch, _)| *epoch)
     }
 
-    /// A record at `offset` was read, of this epoch.
+    /// Records that `offset` was read in `epoch`.
     pub(super) fn read(&mut self, offset: i64, epoch: i32) {
         if self.last_epoch() != epoch {
             self.epochs.push((epoch, offset));
@@ -29,14 +29,14 @@ impl EpochHistory {
         }
     }
 
-    /// Reading goes on somewhere else.
+    /// Clears the history after an offset reset.
     pub(super) fn forget(&mut self) {
         self.epochs.clear();
     }
 
-    /// Where to go on from `position`, in a log that has nothing of a later epoch than `epoch` that we have, and of that
-    /// one nothing from `end` on. What is left is remembered, so that the next answer may lead back further still; the
-    /// steps come to an end, as each forgets an epoch or goes back.
+    /// The offset to resume from after the leader reports a diverging epoch: its log matches ours at most up to offset
+    /// `end` of `epoch`. The remaining history is kept, because the next response may diverge earlier still. This
+    /// terminates, since each step drops an epoch or lowers the position.
     pub(super) fn rewind(&mut self, position: i64, (epoch, end): (i32, i64)) -> i64 {
         let later = self.epochs.iter().find(|(own, _)| *own > epoch).map_or(position, |(_, first)| *first);
         let to = end.min(later).max(self.floor).min(position);
@@ -46,7 +46,7 @@ impl EpochHistory {
 }
 
 impl From<&Assignment> for EpochHistory {
-    /// Who begins at an offset of its own choice knows nothing of what stands before it, and does not want it.
+    /// Without a committed epoch, the caller chose the start offset and does not want earlier records.
     fn from(assignment: &Assignment) -> Self {
         match assignment.start_epoch {
             Some(epoch) => Self { epochs: vec![(epoch, assignment.start)], floor: 0 },
@@ -77,7 +77,7 @@ mod tests {
         // The leader has epochs 1, up to 13, and 3.
         assert_eq!((history.rewind(25, (3, 40)), history.last_epoch()), (20, 2));
         assert_eq!((history.rewind(20, (1, 13)), history.last_epoch()), (13, 1));
-        // Nothing before what was asked for is read.
+        // The position never rewinds below the requested start.
         assert_eq!((history.rewind(13, (1, 4)), history.last_epoch()), (10, -1));
     }
 

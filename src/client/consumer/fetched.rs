@@ -1,4 +1,4 @@
-//! What one answer brought of one partition, and the records in it.
+//! The data of one partition in a Fetch response, and iteration over its records.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -7,38 +7,35 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, InflateLimits, RecordRef, Scratch, batches};
 
-/// Whole batches of one partition, their CRC checked.
+/// Complete batches of one partition, with verified CRCs.
 #[derive(Debug, Clone)]
 pub struct Fetched {
     pub topic: Arc<str>,
     pub partition: i32,
-    /// Records before this offset were read before.
+    /// Records before this offset are skipped.
     pub from: i64,
-    /// Records from this offset on were not asked for.
+    /// Records from this offset on are skipped.
     pub end: i64,
-    /// The batches, one behind the other.
     pub batches: Bytes,
-    /// The log's first offset.
+    /// The log start offset.
     pub log_start: i64,
-    /// Below it no transaction is open.
+    /// The last stable offset.
     pub last_stable: i64,
-    /// Below it everything is replicated.
     pub high_watermark: i64,
-    /// Transactions that were taken back: producer id, first offset; in order of offsets. Empty where
-    /// uncommitted records are wanted.
+    /// Aborted transactions as (producer id, first offset), sorted by offset. Empty with `read_uncommitted`.
     pub aborted: Vec<(i64, i64)>,
 }
 
-/// What reading keeps between batches. One a thread.
+/// Reusable state for decoding batches, one per thread.
 #[derive(Default)]
 pub struct Reading {
     scratch: Scratch,
-    /// Whether markers are shown as well.
+    /// Whether control records are included.
     pub shows_control: bool,
 }
 
 impl Fetched {
-    /// Where reading goes on after all of this, and the epoch of the last batch.
+    /// The offset after this data, and the leader epoch of the last batch.
     #[must_use]
     pub fn next_position(&self) -> (i64, i32) {
         let sound = batches(&self.batches).map_while(Result::ok);
@@ -47,7 +44,7 @@ impl Fetched {
         (next.clamp(self.from, self.end.max(self.from)), epoch)
     }
 
-    /// The timestamp of the first record, where there is one.
+    /// The timestamp of the first record, if any.
     pub fn first_timestamp(&self) -> Result<Option<i64>, (i64, BatchError)> {
         let mut first = None;
         let _ = self.read(&mut Reading::default(), |_, record| {
@@ -57,10 +54,8 @@ impl Fetched {
         Ok(first)
     }
 
-    /// Lends each record, in order, to `each`, which may break off.
-    ///
-    /// # Errors
-    /// What `each` fails with, or the batch that cannot be read, with the offset it begins at.
+    /// Calls `each` with every record in order, skipping aborted transactions. An unreadable batch fails with its
+    /// offset.
     pub fn read<E, F>(&self, reading: &mut Reading, mut each: F) -> Result<ControlFlow<()>, E>
     where
         E: From<(i64, BatchError)>,

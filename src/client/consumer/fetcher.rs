@@ -1,4 +1,4 @@
-//! Fetches from one broker, always one request ahead of the caller.
+//! The task that fetches from one broker, one request ahead of the caller.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -26,43 +26,42 @@ use crate::cluster::Cluster;
 use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
 use crate::error::{BrokerError, ClientError};
 
-/// The first Fetch version that names topics by their ids alone.
+/// The first Fetch version that identifies topics by id only.
 const TOPIC_IDS_FROM: i16 = 13;
-/// From this Fetch version on a leader compares the epoch of what was read last with its own log.
+/// The first Fetch version in which the leader checks the last fetched epoch for divergence.
 const DIVERGENCE_FROM: i16 = 12;
-/// `ListOffsets`: the log's end, and its start.
+/// The ListOffsets timestamps for the end and the start of the log.
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// After so many answers with part of a batch, each with twice the room of the one before, no more of it will come.
+/// A batch is considered corrupt after this many partial responses, each with twice the previous fetch size.
 const PARTIAL_RESPONSES_MAX: u32 = 32;
 
-/// A topic by its id or its name, whichever an answer has, and a partition.
+/// A topic's id or name, whichever the response has, and a partition.
 type Key<'a> = (&'a [u8], i32);
 
-/// What every puller of a consumer shares.
+/// State shared by all fetchers of a consumer.
 #[derive(Clone)]
 pub(super) struct FetchContext {
     pub(super) cluster: Cluster,
     pub(super) options: ConsumerOptions,
     pub(super) events: mpsc::Sender<Pulled>,
-    /// Partitions whose leader is elsewhere.
+    /// Returns partitions to the router.
     pub(super) returned: mpsc::UnboundedSender<PartitionState>,
 }
 
-/// What becomes of a partition after an answer.
+/// What happens to a partition after a response.
 #[allow(clippy::large_enum_variant, reason = "a short-lived return value, one per response")]
 enum Next {
-    /// It is fetched on.
     Continue(PartitionState),
-    /// It is done with here.
+    /// It has ended, failed or been returned to the router.
     Removed,
 }
 
-/// Nobody listens any more.
+/// The consumer was dropped.
 struct ConsumerClosed;
 
-/// Fetches until the broker fails or nobody listens.
+/// Fetches until the connection fails or the consumer is dropped.
 pub(super) async fn run(
     context: FetchContext,
     (broker, connection): (BrokerId, Connection),
@@ -102,7 +101,7 @@ pub(super) async fn run(
     }
 }
 
-/// Returns everything that is handed over: the broker cannot be reached.
+/// Returns all queued partitions to the router, because the broker is unreachable.
 pub(super) async fn return_all(
     context: &FetchContext,
     mut inbox: mpsc::UnboundedReceiver<Vec<PartitionState>>,
@@ -121,7 +120,7 @@ fn retry_elsewhere(context: &FetchContext, mut state: PartitionState, error: &Cl
 }
 
 fn reroute(context: &FetchContext, state: PartitionState) {
-    // Without a router there is nobody to read for.
+    // The send fails only if the consumer is gone.
     let _ = context.returned.send(PartitionState { preferred_replica: None, ..state });
 }
 
@@ -149,7 +148,7 @@ fn start_fetch(
             partition_max_bytes: state.bytes_max,
             ..Default::default()
         };
-        // A broker fills its answer in the order that is asked in: only neighbours stand together.
+        // The broker fills its response in request order, so only adjacent partitions are grouped by topic.
         match topics.last_mut().filter(|last| last.topic == *state.topic && last.topic_id == state.topic_id) {
             Some(topic) => topic.partitions.push(partition),
             None => topics.push(FetchTopic {
@@ -160,7 +159,7 @@ fn start_fetch(
             }),
         }
     }
-    // Where all ends are known what is wanted is there, or never will be; but who was silent gets time to find it.
+    // With end offsets, the data already exists and no wait is needed, except after an empty response.
     let is_available = states.iter().all(|state| state.assignment.end.is_some() && state.empty_fetches == 0);
     let wait = if is_available { Duration::ZERO } else { options.fetch_wait_max };
     let request = FetchRequest {
@@ -178,8 +177,8 @@ fn start_fetch(
     Ok(connection.start(&request, version, context.cluster.options().request_timeout + wait)?)
 }
 
-/// Goes through an answer, partition by partition. Those that it had records of are asked for behind the others next
-/// time: where an answer is full before all had their turn, nobody waits for ever.
+/// Processes a response. Partitions that returned records move to the end of the next request, so that none starves
+/// when responses are full.
 async fn handle_response(
     context: &FetchContext,
     states: &mut Vec<PartitionState>,
@@ -213,7 +212,7 @@ async fn handle_response(
     waiting.append(&mut served);
     *states = waiting;
     if is_stalled && states.iter().all(|state| state.assignment.end.is_some()) {
-        // Offsets below the end that the broker does not show yet: a new leader's high watermark lags.
+        // Back off: a new leader's high watermark can lag below the end offset.
         context.cluster.pause(1).await;
     }
     Ok(())
@@ -237,7 +236,7 @@ async fn handle_partition(
     (state.failures, state.is_delayed) = (0, false);
     let now = context.cluster.options().clock.elapsed();
     if data.preferred_read_replica >= 0 {
-        // Nothing but the name of a replica in the same rack.
+        // The response has no records, only a redirect to a replica in the same rack.
         let until = now + context.cluster.options().metadata_age_max;
         state.preferred_replica = Some((BrokerId(data.preferred_read_replica), until));
         let _ = context.returned.send(state);
@@ -319,7 +318,7 @@ fn corrupt(state: &PartitionState, why: impl std::fmt::Display) -> ConsumeError 
     ConsumeError::Corrupt { offset: state.position, next: None, why: why.to_string() }
 }
 
-/// The sound batches of an answer, and the damage behind them; the position moves behind the last one.
+/// Returns the valid batches of a response and any corruption after them, and advances the position.
 fn take_batches(
     context: &FetchContext,
     state: &mut PartitionState,
@@ -365,7 +364,7 @@ fn take_batches(
     (Some(fetched), valid.damage)
 }
 
-/// The offset is not there: goes where `auto.offset.reset` says.
+/// Resets an out-of-range position according to `auto.offset.reset`.
 async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Result<Next, ConsumerClosed> {
     let offset = state.position;
     let timestamp = match context.options.offset_reset {
@@ -394,8 +393,7 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
     }
 }
 
-/// Records that were read have been taken back: with the leader's log what was read agrees no further than to the end
-/// of this epoch there.
+/// Rewinds after log truncation. `agreed` is the diverging epoch and its end offset in the leader's log.
 async fn rewind(
     context: &FetchContext,
     mut state: PartitionState,
@@ -414,8 +412,8 @@ async fn rewind(
     Ok(Next::Continue(state))
 }
 
-/// Whether the topic has been deleted since and made again, which who asks by names does not hear of. Where that is not
-/// known the router finds out.
+/// Whether the topic was recreated, which a fetch by name does not reveal. If that is unknown, returns true so that the
+/// router checks.
 async fn is_recreated(context: &FetchContext, state: &PartitionState) -> bool {
     context.cluster.forget_topic(&state.topic);
     let Ok(topic) = context.cluster.topic(&state.topic, false).await else { return true };

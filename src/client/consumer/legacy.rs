@@ -1,5 +1,5 @@
-//! Messages of formats 0 and 1 as batches of format 2: brokers send segments from before Kafka 0.11 as they are, and
-//! readers know one format.
+//! Up-converts messages of formats 0 and 1 to record batches of format 2. Brokers send segments written before Kafka
+//! 0.11 unchanged, and the rest of the client handles only format 2.
 
 use bytes::Bytes;
 use klamm_record::{
@@ -8,12 +8,11 @@ use klamm_record::{
 };
 use klamm_types::LeaderEpoch;
 
-/// `bytes` as they are, where nothing in them is older than format 2; else all that is whole in them, each older message
-/// as a batch of its own with its offset, timestamp, key and value.
+/// Returns `bytes` unchanged if they contain only format 2. Otherwise returns all complete entries, with each legacy
+/// message converted to a single-record batch.
 ///
-/// # Errors
-/// What is wrong with the first message, or `Truncated` where it is not whole. Damage further behind ends what is
-/// returned: what is sound comes first.
+/// Fails only if the first entry is corrupt or truncated. A later error ends the result, so that the valid data is
+/// delivered first.
 pub fn in_batches(bytes: &Bytes) -> Result<Bytes, BatchError> {
     if !has_older(bytes) {
         return Ok(bytes.clone());
@@ -40,7 +39,7 @@ fn has_older(bytes: &[u8]) -> bool {
     false
 }
 
-/// Puts what stands at the front of `bytes` into `out`, and returns how long it was.
+/// Converts the first entry of `bytes` into `out`, and returns its original size.
 fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<usize, BatchError> {
     let frame = BatchFrame::parse(bytes)?;
     let truncated = BatchError::Truncated { needed: frame.size(), available: bytes.len() };
@@ -143,7 +142,7 @@ mod tests {
         assert_eq!(read(&behind.into()).len(), 1);
     }
 
-    /// Kafka's producers of format 0 took the checksum of an LZ4 frame's header over its magic as well.
+    /// Kafka's format 0 producers included the magic number in the checksum of an LZ4 frame header.
     #[test]
     fn lz4_of_format_0_is_read_in_spite_of_its_header_checksum() {
         let inner = message(0, 5, Codec::None, b"a");

@@ -1,15 +1,13 @@
-//! Records from partitions, in order, from an offset to an offset or without end.
+//! A consumer of manually assigned partitions. It reads each in order, from a start offset to an optional end offset.
 //!
-//! Partitions are assigned, not negotiated. One task a leader fetches ahead while the caller still works on
-//! what came before; what waits is bounded. What arrives is whole batches with a checked CRC; [`Fetched::read`]
-//! lends the records out of them without a copy and leaves out what a transaction took back.
+//! One fetcher task for each leader prefetches into a bounded queue. The caller receives complete batches with verified
+//! CRCs; [`Fetched::read`] iterates over their records without copying and skips aborted transactions.
 //!
-//! A leader whose log is not the one that was read, since records were taken back, says how far the two agree:
-//! reading goes on there (KIP-320). A topic that was deleted and made again is another one: it is read from its
-//! beginning.
+//! After log truncation, reading resumes at the offset where the logs diverge (KIP-320). A topic that was deleted and
+//! recreated is read from the beginning.
 //!
-//! An end is exact: a partition is over when every offset below its end has been passed, whether records,
-//! markers or holes stand there. That an answer has no records is no hole yet (`empty_fetch`).
+//! End offsets are exact: a partition ends when every offset below its end has been passed, whether it holds a record,
+//! a transaction marker or a compaction gap. An empty response alone does not prove a gap (see `empty_fetch`).
 
 mod empty_fetch;
 mod epoch_history;
@@ -37,7 +35,7 @@ use crate::cluster::Cluster;
 use crate::config::ConsumerOptions;
 use crate::error::ClientError;
 
-/// So many answers may wait for the caller; each is at most `fetch.max.bytes`, typically
+/// The capacity of the event queue. Each event has at most `fetch.max.bytes`, and typically
 /// `max.partition.fetch.bytes`.
 const WAITING_MAX: usize = 4;
 
@@ -45,105 +43,87 @@ const WAITING_MAX: usize = 4;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Assignment {
     pub partition: TopicPartition,
-    /// The topic that the offsets count in; zero for the one that has the name.
+    /// The topic that the offsets belong to; zero means whichever topic has the name.
     pub topic_id: Uuid,
     /// The first offset.
     pub start: i64,
-    /// The leader epoch of the record before it, as it was committed; `None` where it is not known.
+    /// The committed leader epoch of the preceding record, if known.
     pub start_epoch: Option<i32>,
-    /// Behind the last offset; `None` reads on as records come.
+    /// The exclusive end offset; `None` follows the log.
     pub end: Option<i64>,
 }
 
-/// What a consumer tells.
+/// An event from a [`Consumer`].
 #[derive(Debug)]
 pub enum Pulled {
     Data(Fetched),
-    /// A partition is read to its end.
+    /// A partition has reached its end offset.
     Ended(TopicPartition),
-    /// Offsets that were asked for are no more (or not yet) there; reading goes on elsewhere.
+    /// The position was out of range or beyond a truncation; reading continues at `to`.
     Jumped {
         partition: TopicPartition,
         from: i64,
         to: i64,
     },
-    /// The topic was deleted and made again: what comes next is of the new one, from its beginning.
+    /// The topic was deleted and recreated. The following data is from the beginning of the new topic.
     MadeAgain {
         partition: TopicPartition,
-        /// The new topic; zero where the cluster gives topics no ids.
+        /// The new topic id; zero if the cluster has no topic ids.
         topic_id: Uuid,
     },
-    /// A partition cannot be read for now, which may pass: it is tried on. Only a patient consumer says so
-    /// ([`ConsumerOptions::is_patient`]).
+    /// A partition is temporarily unreadable and is being retried. Sent only with [`ConsumerOptions::is_patient`].
     Delayed(TopicPartition, ClientError),
-    /// Something in a log directory is odd; reading goes on.
+    /// An anomaly in a log directory; reading continues.
     Warning(TopicPartition, String),
-    /// Records in a log directory are damaged or missing; reading goes on behind them.
+    /// Records in a log directory are corrupt or missing; reading continues after them.
     Damage(TopicPartition, String),
-    /// Something in a log directory could not be read; reading goes on, and the result is incomplete.
+    /// Part of a log directory could not be read; reading continues, and the result is incomplete.
     Failure(TopicPartition, String),
-    /// A partition cannot be read on.
+    /// A partition has failed permanently.
     Failed(TopicPartition, ConsumeError),
 }
 
-/// Why a partition cannot be read on.
+/// Why a partition failed permanently.
 #[derive(Debug, Clone, Error)]
 pub enum ConsumeError {
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The broker says so.
+    /// A non-retriable error code in the Fetch response.
     #[error("{} ({})", .0.message(), .0.name())]
     Refused(ErrorCode),
-    /// The offset is not there, and nobody said where to go on.
     #[error("offset {offset} is out of range (auto.offset.reset=none)")]
-    OutOfRange {
-        /// The offset asked for.
-        offset: i64,
-    },
-    /// Records that were read are no more, and nobody said where to go on.
+    OutOfRange { offset: i64 },
+    /// Records that were already consumed have been truncated.
     #[error(
         "the log was truncated to offset {agreed}, before the position {offset} (auto.offset.reset=none)"
     )]
     LogTruncated {
-        /// The offset asked for.
         offset: i64,
-        /// How far the leader's log is the one that was read.
+        /// The offset at which the leader's log diverges.
         agreed: i64,
     },
-    /// What was to be read to an end is gone.
     #[error("the topic was deleted and recreated while it was being read")]
     MadeAgain,
-    /// The broker has records there and does not send them.
+    /// The broker has the records in remote storage but does not return them.
     #[error("the broker did not deliver the records at offset {offset} within {}", print_duration(*.after))]
-    Undelivered {
-        /// The offset asked for.
-        offset: i64,
-        /// How long it was asked.
-        after: Duration,
-    },
-    /// The directory cannot be read.
+    Undelivered { offset: i64, after: Duration },
+    /// The log directory cannot be read.
     #[error("{0}")]
     Unreadable(String),
-    /// What came is no batch, or not the one that was written.
+    /// A corrupt batch in a log directory.
     #[error("the batch at or after offset {offset} is corrupt: {source}")]
-    Damaged {
-        /// Where it was looked for.
-        offset: i64,
-        /// What is wrong with it.
-        source: BatchError,
-    },
-    /// The same, as a broker has sent it or has said so.
+    Damaged { offset: i64, source: BatchError },
+    /// A corrupt batch that a broker sent or reported.
     #[error("the batch at or after offset {offset} is corrupt: {why}")]
     Corrupt {
-        /// Where it was looked for.
         offset: i64,
-        /// Where reading can continue behind it, if that is known.
+        /// The offset after the batch, if known.
         next: Option<i64>,
         why: String,
     },
 }
 
-/// Reads partitions. Dropping it stops everything.
+/// Reads assigned partitions. Dropping it stops its tasks.
 pub struct Consumer {
     pulled: mpsc::Receiver<Pulled>,
     left: usize,
@@ -159,13 +139,13 @@ impl Consumer {
         Self { pulled, left }
     }
 
-    /// A consumer of `count` partitions that something else reads.
+    /// A consumer of `count` partitions whose events come from another source.
     #[must_use]
     pub fn from_channel(pulled: mpsc::Receiver<Pulled>, count: usize) -> Self {
         Self { pulled, left: count }
     }
 
-    /// What comes next; `None` once every partition has ended or failed.
+    /// The next event; `None` once every partition has ended or failed.
     pub async fn next(&mut self) -> Option<Pulled> {
         if self.left == 0 {
             return None;
@@ -175,7 +155,7 @@ impl Consumer {
         pulled
     }
 
-    /// What is there without waiting.
+    /// The next event, if one is queued.
     pub fn try_next(&mut self) -> Option<Pulled> {
         let pulled = self.pulled.try_recv().ok();
         self.count(pulled.as_ref());

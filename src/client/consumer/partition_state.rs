@@ -1,4 +1,4 @@
-//! A partition, how far it was read, and in which topic that was: the name may be another topic's by now.
+//! The fetch state of one partition, including the identity of its topic, which can be recreated under the same name.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,53 +9,51 @@ use super::Assignment;
 use super::epoch_history::EpochHistory;
 use crate::error::ClientError;
 
-/// So many failures in a row, and it is no lagging broker that names an older epoch than before.
+/// After this many consecutive failures, a lower leader epoch is no longer attributed to stale metadata.
 const STALE_METADATA_MAX: u32 = 5;
 
-/// A partition and how far it was read.
 #[derive(Debug, Clone)]
 pub(super) struct PartitionState {
     pub(super) assignment: Assignment,
     pub(super) topic: Arc<str>,
-    /// The topic that the position counts in; zero where the cluster gives none (before Kafka 2.8), or not yet known.
+    /// The topic that the position belongs to; zero if not yet known, or before Kafka 2.8.
     pub(super) topic_id: Uuid,
-    /// Topics that had the name before. Who still speaks of one of them is behind the times.
+    /// Earlier topics with this name. Metadata that mentions one of them is stale.
     pub(super) previous_ids: Vec<Uuid>,
     pub(super) position: i64,
-    /// The leader epochs of what was read, each with where it began.
+    /// The leader epochs of the records read.
     pub(super) history: EpochHistory,
-    /// The newest epoch that the metadata had: another leader, or one that knows of a newer one, refuses.
+    /// The highest leader epoch seen in metadata, sent as the current leader epoch for fencing.
     pub(super) leader_epoch: i32,
-    /// The replica in the same rack that the leader has named, and until when it is read from (KIP-392).
+    /// The preferred read replica, and when the preference expires (KIP-392).
     pub(super) preferred_replica: Option<(BrokerId, Duration)>,
-    /// Failures in a row.
+    /// Consecutive failures.
     pub(super) failures: u32,
-    /// What the last one was.
     pub(super) last_failure: Option<ClientError>,
-    /// Whether the cluster has ever had the partition.
+    /// Whether the partition has ever appeared in metadata.
     pub(super) was_found: bool,
-    /// Since when there is no such partition.
+    /// When the partition disappeared from metadata.
     pub(super) missing_since: Option<Duration>,
-    /// The caller was told that it is not read for now.
+    /// Whether the current delay has been reported.
     pub(super) is_delayed: bool,
-    /// It is read from the first offset there is, until something came: `auto.offset.reset` has no say in it.
+    /// Until data arrives from a recreated topic, an offset reset goes to the earliest offset regardless of
+    /// `auto.offset.reset`.
     pub(super) resets_to_earliest: bool,
-    /// Answers in a row that had no records where there should be some, and since when.
+    /// Consecutive empty responses below the end offset, and when they began.
     pub(super) empty_fetches: u32,
     pub(super) empty_since: Duration,
-    /// How much is asked for: more than the option says where a batch alone is larger.
+    /// The fetch size, raised above the configured one if a single batch is larger.
     pub(super) bytes_max: i32,
-    /// Answers in a row that had only part of a batch.
+    /// Consecutive responses that contained only part of a batch.
     pub(super) partial_responses: u32,
 }
 
-/// What a topic of the same name is to what was read.
+/// How a topic in the metadata relates to the one being read under the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TopicMatch {
     Same,
-    /// The old one was deleted and this one made since.
     Recreated,
-    /// The one before: whoever said so has not heard of the new one yet.
+    /// An earlier topic with this name: the metadata is stale.
     Previous,
 }
 
@@ -83,18 +81,18 @@ impl PartitionState {
         }
     }
 
-    /// Whether everything up to the end is passed.
     pub(super) fn is_at_end(&self) -> bool {
         self.assignment.end.is_some_and(|end| self.position >= end)
     }
 
-    /// Whether nothing is to be asked. A position beyond the end is: the log may never have reached there.
+    /// Whether there is nothing to fetch. A position beyond the end is still fetched, to find out if it is out of
+    /// range.
     pub(super) fn is_read(&self) -> bool {
         self.assignment.end == Some(self.position)
     }
 
-    /// Whether the topic that now has the name is the one that was read. Where topics have no ids that can only be told
-    /// after it was missing, or where its leaders' epochs count from the beginning again.
+    /// Compares a topic in the metadata with the one being read. Without topic ids, a recreation is detected only if
+    /// the topic was missing for a while or its leader epoch went back.
     pub(super) fn match_topic(&self, topic_id: Uuid, leader_epoch: i32) -> TopicMatch {
         if !topic_id.is_zero() && !self.topic_id.is_zero() {
             return match self.previous_ids.contains(&topic_id) {
@@ -108,7 +106,7 @@ impl PartitionState {
         if is_back || has_epoch_restarted { TopicMatch::Recreated } else { TopicMatch::Same }
     }
 
-    /// The topic is as the cluster says now.
+    /// Updates the state from current metadata.
     pub(super) fn found(&mut self, topic_id: Uuid, leader_epoch: i32) {
         if !topic_id.is_zero() {
             self.topic_id = topic_id;
@@ -117,7 +115,7 @@ impl PartitionState {
         (self.was_found, self.missing_since) = (true, None);
     }
 
-    /// From now on another topic of the same name is read, from its beginning.
+    /// Switches to a recreated topic, at offset 0.
     pub(super) fn restart_for_new_topic(&mut self) {
         if !self.topic_id.is_zero() {
             self.previous_ids.push(self.topic_id);

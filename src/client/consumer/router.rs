@@ -1,4 +1,4 @@
-//! Who fetches what: partitions are handed to one task a leader, and come back when their leader is another.
+//! Routes partitions to one fetcher task for each broker. Fetchers return a partition when its leader changes.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -15,22 +15,21 @@ use crate::cluster::{Cluster, Lane};
 use crate::config::ConsumerOptions;
 use crate::error::{BrokerError, ClientError};
 
-/// After so many failures in a row, of a kind that may pass, a partition is given up: a minute or so.
+/// A partition fails after this many consecutive retriable errors, which takes about a minute.
 const FAILURES_MAX: u32 = 60;
-/// How long a topic that was read may be missing before that is believed: it may be about to be made again.
+/// How long a topic may be missing before it is considered deleted, since it may be about to be recreated.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 
-/// Where a partition is to be read.
 enum Located {
     At(BrokerId),
     Later,
     Failed(ConsumeError),
 }
 
-/// Topics that nobody knew when they were last asked for, and what was said.
+/// The topics whose metadata lookup failed in this round, with the error.
 type Unknown = HashMap<Arc<str>, ClientError>;
 
-/// Routes until the consumer is gone or every partition is done.
+/// Runs until the consumer is dropped.
 pub(super) async fn run(
     cluster: Cluster,
     options: ConsumerOptions,
@@ -70,7 +69,7 @@ pub(super) async fn run(
         }
         let failures = later.iter().map(|state| state.failures).max();
         states = later;
-        // What comes back is collected for a moment: leaders move together.
+        // Collect returned partitions briefly, since leaders tend to move together.
         let returned = tokio::select! {
             state = unrouted.recv() => state,
             () = events.closed() => return,
@@ -91,8 +90,8 @@ pub(super) async fn run(
     }
 }
 
-/// Finds who serves a partition, and whether it is still the one that was read: another topic that has its name by now
-/// is read from its beginning, unless what was wanted had an end.
+/// Finds the broker to fetch a partition from. A recreated topic is read from the beginning, unless the assignment has
+/// an end offset.
 async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mut Unknown) -> Located {
     let cluster = &context.cluster;
     if state.failures >= FAILURES_MAX
@@ -131,14 +130,14 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
         TopicMatch::Recreated => {
             state.restart_for_new_topic();
             let partition = state.assignment.partition.clone();
-            // Where nobody listens the router ends by itself.
+            // If the consumer is gone, the main loop notices.
             let _ = context.events.send(Pulled::MadeAgain { partition, topic_id: topic.id }).await;
         }
     }
     state.found(topic.id, partition.leader_epoch.0);
     let Some(leader) = partition.leader else {
         let error = cluster.leaderless_error(&topic.name, partition);
-        // No election ends this, so a reader that keeps trying says it at once.
+        // No election can fix an offline partition, so report it immediately.
         let keeps_trying = context.options.is_patient && state.assignment.end.is_none();
         let is_enough =
             matches!(error, ClientError::Offline { is_permanent, .. } if is_permanent || keeps_trying);
@@ -156,8 +155,7 @@ fn broker_error(state: &PartitionState, code: ErrorCode) -> ClientError {
     BrokerError { code, about: state.assignment.partition.to_string(), message: None }.into()
 }
 
-/// There is no such partition. One that was read may be made again at any moment; one that nobody has ever seen, or that
-/// was to be read to an end, is not waited for.
+/// Handles a partition that is missing from metadata. It is waited for only if it existed before and has no end offset.
 async fn handle_missing(context: &FetchContext, state: &mut PartitionState, error: ClientError) -> Located {
     let now = context.cluster.options().clock.elapsed();
     let since = *state.missing_since.get_or_insert(now);
@@ -166,7 +164,7 @@ async fn handle_missing(context: &FetchContext, state: &mut PartitionState, erro
     wait(context, state, error, is_confirmed).await
 }
 
-/// Nobody can be asked for now; with `is_enough` it has been tried for long enough.
+/// Records a failure and retries later. With `is_enough`, the retry limit is considered reached.
 async fn wait(
     context: &FetchContext,
     state: &mut PartitionState,
@@ -179,7 +177,7 @@ async fn wait(
     failed.unwrap_or(Located::Later)
 }
 
-/// Gives a partition up, unless its reader is patient and the error may pass: then that is told once.
+/// Fails a partition. If the consumer retries indefinitely and the error is transient, reports the delay once instead.
 async fn fail_or_delay(
     context: &FetchContext,
     state: &mut PartitionState,
@@ -210,7 +208,7 @@ fn dispatch(
         None => states,
     };
     let (fetcher, inbox) = mpsc::unbounded_channel();
-    // The receiver is about to be moved into the task: it is there.
+    // This cannot fail, because the receiver is still in scope.
     let _ = fetcher.send(states);
     fetchers.insert(leader, fetcher);
     let context = context.clone();

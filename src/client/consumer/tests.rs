@@ -1,4 +1,4 @@
-//! A consumer against a scripted broker: moved leaders, offsets that are gone, holes at the end, damage.
+//! A consumer against a scripted broker: leader changes, deleted offsets, trailing gaps and corruption.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -46,7 +46,7 @@ fn metadata() -> MetadataResponse {
     MetadataResponse { brokers, controller_id: 1, topics: vec![topic], ..Default::default() }
 }
 
-/// Where the log starts, and what the broker has on its own disk of it.
+/// The log start offset and the local log start offset.
 fn list_offsets(mut asked: Asked, start: i64, local_start: i64) -> Reply {
     let request: ListOffsetsRequest = asked.read();
     let offset = if request.topics[0].partitions[0].timestamp == -4 { local_start } else { start };
@@ -55,8 +55,8 @@ fn list_offsets(mut asked: Asked, start: i64, local_start: i64) -> Reply {
     asked.answer(&ListOffsetsResponse { topics: vec![topic], ..Default::default() })
 }
 
-/// Reads `t-0` from 0 to `end`; `fetch` answers with a code, records and a high watermark, by the offset asked for
-/// and how often a fetch came before.
+/// Reads `t-0` from 0 to `end`. `fetch` maps the fetch offset and the number of earlier fetches to an error code,
+/// records and a high watermark.
 async fn read(
     end: i64,
     fetch: impl Fn(i64, usize) -> (ErrorCode, Bytes, i64) + Send + Sync + 'static,
@@ -98,7 +98,7 @@ async fn read_with(bootstrap: Bootstrap, options: &ConsumerOptions, end: i64) ->
     read_assigned(bootstrap, options, &[(0, 0, Some(end))], usize::MAX).await
 }
 
-/// Reads partitions of `t` (number, start, end) until all is over, or so many records came.
+/// Reads partitions of `t` (number, start, end) until they end or enough records have arrived.
 async fn read_assigned(
     bootstrap: Bootstrap,
     options: &ConsumerOptions,
@@ -237,7 +237,7 @@ async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_wh
             ApiKey::ApiVersions => asked.answer_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
-                // Once the old epoch was refused, the new leader is known.
+                // The metadata names the new leader once the old epoch has been fenced.
                 metadata.topics[0].partitions[0].leader_epoch = i32::from(asked_for.len() >= 2);
                 asked.answer(&metadata)
             }
@@ -304,7 +304,7 @@ async fn what_remote_storage_does_not_deliver_in_time_is_no_hole() {
     assert_eq!(*waits.lock(), [false, true, true, true, true], "who was silent gets time");
 }
 
-/// The broker's answers are full with the first partition that is asked for.
+/// The first requested partition fills the whole response.
 #[tokio::test]
 async fn partitions_take_turns() {
     let served = Arc::new(Mutex::new(Vec::new()));
@@ -349,7 +349,8 @@ async fn partitions_take_turns() {
     assert_eq!((values.len(), &**served.lock()), (9, &[0, 1, 2, 0, 1, 2, 0, 1, 2][..]));
 }
 
-/// A broker whose topic is deleted once it was read, missing for `missing` questions, and made again with other records.
+/// A broker whose topic is deleted after it is read, is missing for `missing` requests, and is recreated with other
+/// records.
 fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
     let (fetches, looks) = (AtomicUsize::new(0), AtomicUsize::new(0));
     Fake::bootstrap(move |mut asked: Asked| -> Reply {
@@ -406,7 +407,7 @@ async fn what_had_an_end_is_not_filled_up_from_another_topic_of_the_name() {
 async fn a_start_beyond_the_end_is_out_of_range_where_the_log_does_not_reach_there() {
     for (code, expected, events) in [
         (ErrorCode::OffsetOutOfRange, 1, vec!["10->3", "ended"]),
-        // The end that is shown lags behind.
+        // The high watermark lags.
         (ErrorCode::None, 0, vec!["ended"]),
     ] {
         let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {

@@ -1,21 +1,21 @@
-//! Which batches of an answer are sound, and where reading could continue behind one that is not.
+//! Validates the batches of a Fetch response, and finds the offset after a corrupt one.
 //!
-//! A batch's CRC covers neither its base offset nor its length, so these are checked against its neighbours.
+//! A batch's CRC covers neither its base offset nor its length, so these are checked against the neighboring batches.
 
 use klamm_record::{BatchError, BatchRef, batches};
 
 use super::ConsumeError;
 use super::partition_state::PartitionState;
 
-/// The sound batches at the front of an answer.
+/// The valid batches at the start of a response.
 pub(super) struct ValidPrefix {
     /// Their length.
     pub(super) bytes: usize,
-    /// What stands behind them, where that is damaged.
+    /// The corruption that follows them, if any.
     pub(super) damage: Option<ConsumeError>,
 }
 
-/// Takes whole batches up to the end that is wanted, and moves the position behind the last one.
+/// Accepts complete batches up to the end offset, and advances the position past them.
 pub(super) fn valid_prefix(
     state: &mut PartitionState,
     bytes: &[u8],
@@ -28,7 +28,7 @@ pub(super) fn valid_prefix(
         let offset = state.position;
         let batch = match batch {
             Ok(batch) => batch,
-            // The broker cuts an answer where its size is reached.
+            // The broker truncates a response at the size limit.
             Err(BatchError::Truncated { .. }) => break,
             Err(error) => {
                 valid.damage = Some(ConsumeError::Corrupt { offset, next: None, why: error.to_string() });
@@ -53,7 +53,7 @@ pub(super) fn valid_prefix(
             break;
         }
         (valid.bytes, previous_end) = (valid.bytes + batch.bytes.len(), end);
-        // A batch before the position is what a broker may send along, and moves nothing.
+        // A broker may include a batch before the position; it does not move the position.
         if end > offset {
             state.history.read(offset, batch.header.leader_epoch.0);
             state.position = end;
@@ -65,7 +65,8 @@ pub(super) fn valid_prefix(
     valid
 }
 
-/// Behind a damaged batch at `offset`: where the following one begins, else where its own header says, if that can be.
+/// The offset after a corrupt batch at `offset`: the next batch's base offset or, if plausible, what its own header
+/// says.
 fn next_offset(
     batch: &BatchRef<'_>,
     offset: i64,

@@ -1,12 +1,11 @@
-//! How far readers are behind: in offsets, and in time.
+//! Consumer lag, in offsets and in time.
 //!
-//! A reader is as late as the oldest record is old that it has still to read. Records alone count: not the markers of
-//! transactions, and nothing that a transaction took back. Those of an open transaction do count, though who reads
-//! committed records waits for its end.
+//! The time lag is the age of the oldest unread record. Transaction markers and aborted records are ignored. Records of
+//! an open transaction are included, although a `read_committed` consumer waits for it to end.
 //!
-//! No broker says how old a record is, so that the batches behind the positions are fetched. A leader gets one request
-//! for all its partitions, with few bytes for each. It sends no batch that is larger than that, but for the first of an
-//! answer: those partitions are asked for again, one a request, and the requests wait for no answers.
+//! Brokers do not report the age of a record, so the batch at each position is fetched. Each leader gets one request
+//! for all its partitions, with a small size limit for each. A broker returns a larger batch only if it is the first of
+//! the response, so such partitions are fetched again in pipelined requests of one partition each.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,59 +22,59 @@ use crate::cluster::{Cluster, Lane};
 use crate::consumer::{Fetched, in_batches, is_remote};
 use crate::error::{BrokerError, ClientError};
 
-/// The last version that names topics by their names.
+/// The last Fetch version that identifies topics by name.
 const NAMES_UP_TO: i16 = 12;
-/// So much is asked for of each partition at first, and at most, where much was passed over.
+/// The initial fetch size for a partition, and its limit when skipping many batches.
 const BYTES_MIN: i32 = 4 << 10;
 const BYTES_MAX: i32 = 1 << 20;
-/// An answer has no more than this, but for its first batch.
+/// The size limit of a response, which its first batch may exceed.
 const RESPONSE_BYTES_MAX: i32 = 16 << 20;
-/// So many partitions are in one request, and so many requests wait for their answers.
+/// The maximum number of partitions in a request, and of requests in flight.
 const PARTITIONS_MAX: usize = 1_000;
 const REQUESTS_MAX: usize = 16;
-/// Who has passed over so many answers has found no record, and who has met so many failures will not.
+/// A search is abandoned after this many responses without a record, or this many failures.
 const RESPONSES_MAX: u32 = 64;
 const FAILURES_MAX: u32 = 4;
-/// How long a leader may look for records that it has elsewhere.
+/// How long a leader may take to read from remote storage.
 const REMOTE_WAIT_MS: i32 = 500;
 
-/// Where a reader is in a partition.
+/// A consumer's position in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Position {
     pub partition: TopicPartition,
-    /// The next offset to read, as it was committed; who has committed nothing begins with the log.
+    /// The committed offset; `None` means the log start.
     pub committed: Option<i64>,
-    /// The log's first offset.
+    /// The log start offset.
     pub start: i64,
-    /// The log's end: its high watermark.
+    /// The high watermark.
     pub end: i64,
 }
 
-/// What a reader has still to read.
+/// What a consumer has not read yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unread {
     Nothing,
-    /// Records; the first one has this timestamp.
+    /// The timestamp of the first unread record.
     Since(i64),
-    /// Nobody knows, for this reason.
+    /// The reason why it cannot be determined.
     Unknown(String),
 }
 
 impl Position {
-    /// The first offset that is still to be read. What is gone below the log's start is not.
+    /// The first unread offset that still exists.
     #[must_use]
     pub fn offset(&self) -> i64 {
         self.committed.unwrap_or(self.start).max(self.start)
     }
 
-    /// How many offsets are still to be read. Beyond the log's end nobody knows: the reader begins again where its
-    /// `auto.offset.reset` says.
+    /// The lag in offsets. `None` if the position is beyond the end of the log, where `auto.offset.reset` decides what
+    /// is read next.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
         (self.offset() <= self.end.max(self.start)).then(|| (self.end - self.offset()).max(0))
     }
 
-    /// What is unread, where the offsets alone say it.
+    /// The result, if it follows from the offsets without a fetch.
     #[must_use]
     pub fn unread(&self) -> Option<Unread> {
         match self.lag() {
@@ -87,7 +86,7 @@ impl Position {
 }
 
 impl Unread {
-    /// Records of which the first one has this timestamp, if it has one.
+    /// Unread records, given the first one's timestamp, which is negative if it has none.
     #[must_use]
     pub fn since(written_ms: i64) -> Self {
         match written_ms {
@@ -96,7 +95,7 @@ impl Unread {
         }
     }
 
-    /// How long the reader has let the first of these records wait.
+    /// The age of the first unread record.
     pub fn age(&self, now_ms: i64) -> Result<Duration, &str> {
         match self {
             Self::Nothing => Ok(Duration::ZERO),
@@ -108,8 +107,7 @@ impl Unread {
 }
 
 impl Cluster {
-    /// What a reader at each of these positions has still to read, in their order. Positions that several readers share
-    /// are looked up once.
+    /// Looks up the first unread record for each position, in order. Equal positions are looked up once.
     pub async fn unread(&self, positions: &[Position]) -> Vec<Unread> {
         let mut ends: BTreeMap<PartitionOffset, i64> = BTreeMap::new();
         for position in positions.iter().filter(|position| position.unread().is_none()) {
@@ -119,13 +117,13 @@ impl Cluster {
         let found = self.find_first_records(ends).await;
         let unread = positions.iter().map(|position| {
             let origin = (position.partition.clone(), position.offset());
-            // Every search ends with a finding.
+            // Every search produces a result, so the fallback is never used.
             position.unread().or_else(|| found.get(&origin).cloned()).unwrap_or(Unread::Nothing)
         });
         unread.collect()
     }
 
-    /// Looks for the first record at or behind each place, before its end.
+    /// Finds the first record at or after each offset, and before its end.
     async fn find_first_records(
         &self,
         ends: BTreeMap<PartitionOffset, i64>,
@@ -153,7 +151,7 @@ impl Cluster {
         found
     }
 
-    /// One step of each search, all leaders at the same time.
+    /// Runs one step of each search, querying all leaders concurrently.
     async fn query_leaders(&self, searches: Vec<Search>) -> Vec<(Search, Next)> {
         let (mut by_leader, mut outcomes) = (BTreeMap::<BrokerId, Vec<Search>>::new(), Vec::new());
         for search in searches {
@@ -171,38 +169,37 @@ impl Cluster {
     }
 }
 
-/// A partition, and an offset in it.
 type PartitionOffset = (TopicPartition, i64);
 
-/// A search for the first record behind a place.
+/// A search for the first record at or after `origin`.
 #[derive(Debug, Clone)]
 struct Search {
     origin: PartitionOffset,
-    /// All before it has been passed over.
+    /// The next offset to fetch.
     offset: i64,
     end: i64,
-    /// Whether what open transactions wrote is looked at: nothing else is left.
+    /// Whether the search has reached the last stable offset and continues with `read_uncommitted`.
     is_uncommitted: bool,
-    /// Whether it gets a request of its own, which is answered with a batch of any size.
+    /// Whether it needs its own request, so that a batch of any size is returned.
     is_alone: bool,
-    /// Whether the records may be in remote storage, which takes its time.
+    /// Whether the records may be in remote storage, which needs a longer wait.
     is_remote: bool,
     bytes_max: i32,
     responses: u32,
     failures: u32,
 }
 
-/// What an answer means for a search.
+/// The outcome of one step of a search.
 enum Next {
     Found(Unread),
     Continue,
-    /// Nothing came, though the search was alone in its request.
+    /// The response was empty even though the search had its own request.
     Empty,
-    /// The leader was another one, or did not answer.
+    /// The leader changed or did not respond.
     Retry,
 }
 
-/// Asks one leader, with as many requests as it takes.
+/// Runs one step of the searches at one leader.
 async fn query_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -> Vec<(Search, Next)> {
     let connection = match cluster.connection(leader, Lane::Requests).await {
         Ok(connection) => connection,
@@ -227,10 +224,10 @@ async fn query_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>)
     outcomes
 }
 
-/// Shares searches out to requests: a request has a partition once, and what needs a request of its own has it.
+/// Groups searches into requests. A request can contain each partition only once.
 fn in_requests(searches: Vec<Search>) -> Vec<Vec<Search>> {
     let mut requests = Vec::new();
-    // The nth search of each partition is in the nth round, and one request has one isolation level.
+    // The nth search of each partition goes into the nth round. A request has a single isolation level.
     let mut counts: BTreeMap<(bool, TopicPartition), usize> = BTreeMap::new();
     let mut rounds: BTreeMap<(bool, usize), Vec<Search>> = BTreeMap::new();
     for search in searches {
@@ -307,7 +304,7 @@ impl Search {
 
     fn failed(mut self, error: &ClientError) -> (Self, Next) {
         self.failures += 1;
-        // Where no broker answers at all, it was tried for long enough.
+        // `NoBroker` means that the bootstrap timeout has already expired.
         let is_transient = error.is_retriable() && !matches!(error, ClientError::NoBroker { .. });
         let next = match is_transient && self.failures < FAILURES_MAX {
             true => Next::Retry,
@@ -316,7 +313,7 @@ impl Search {
         (self, next)
     }
 
-    /// Looks for itself in an answer.
+    /// Processes this search's partition in a response.
     async fn read(mut self, cluster: &Cluster, response: &FetchResponse) -> (Self, Next) {
         let (partition, _) = &self.origin;
         let mut of_topic =
@@ -349,7 +346,7 @@ impl Search {
     fn scan(&mut self, answer: &PartitionData) -> Result<Next, BatchError> {
         let stable = match answer.last_stable_offset {
             _ if self.is_uncommitted => answer.high_watermark,
-            // Without transactions there is none in old logs.
+            // Old logs without transactions have no last stable offset.
             -1 => answer.high_watermark,
             stable => stable,
         };
@@ -358,7 +355,7 @@ impl Search {
         }
         if self.offset >= stable {
             self.is_uncommitted = true;
-            // A new leader shows less than is committed, for a moment.
+            // A new leader's high watermark can briefly lag behind the committed offsets.
             let is_all = self.offset >= answer.high_watermark;
             let why = || format!("the leader shows no more than {} offsets", answer.high_watermark);
             return Ok(if is_all { Next::Found(Unread::Unknown(why())) } else { Next::Continue });
@@ -387,7 +384,7 @@ impl Search {
         self.first_record(answer, bytes.slice(..whole))
     }
 
-    /// The first record of whole batches; where there is none, the search goes on behind them.
+    /// Looks for a record in complete batches. If there is none, the search continues after them.
     fn first_record(&mut self, answer: &PartitionData, whole: bytes::Bytes) -> Result<Next, BatchError> {
         let aborted = answer.aborted_transactions.iter().flatten();
         let mut aborted: Vec<(i64, i64)> = aborted.map(|one| (one.producer_id, one.first_offset)).collect();
@@ -414,7 +411,7 @@ impl Search {
         })
     }
 
-    /// Of the offsets that are left nothing came: compaction has removed them all, or they are in remote storage.
+    /// Handles an empty response: the remaining offsets were either compacted away or are in remote storage.
     async fn classify_empty(mut self, cluster: &Cluster) -> (Self, Next) {
         if self.is_remote {
             let why = "the leader does not deliver what it has in remote storage".to_owned();

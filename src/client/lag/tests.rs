@@ -1,4 +1,4 @@
-//! What is unread, against a broker that answers from a log in memory by Kafka's rules.
+//! Lag lookups against a mock broker that serves an in-memory log by Kafka's rules.
 
 use bytes::Bytes;
 use klamm_protocol::messages::fetch_response::{AbortedTransaction, FetchableTopicResponse};
@@ -16,24 +16,23 @@ use super::*;
 use crate::ClientOptions;
 use crate::fake::{Asked, Fake, Reply};
 
-/// One partition.
 #[derive(Clone, Default)]
 struct Log {
-    /// The offset behind each batch, and the batch.
+    /// The offset after each batch, and the batch.
     batches: Vec<(i64, Bytes)>,
     /// Producer, first offset.
     aborted: Vec<(i64, i64)>,
-    /// Where the first open transaction begins.
+    /// The last stable offset, if a transaction is open.
     stable: Option<i64>,
-    /// Further offsets that compaction has emptied.
+    /// The number of trailing offsets that compaction has removed.
     hole: i64,
-    /// What lies before this offset is elsewhere, and does not come.
+    /// Offsets below this are in remote storage and are never delivered.
     local_start: i64,
     error: i16,
 }
 
 impl Log {
-    /// Adds a batch with records of these timestamps, in a transaction of `producer` where there is one.
+    /// Adds a batch with records of these timestamps, in a transaction if `producer` is given.
     fn batch(mut self, producer: Option<i64>, timestamps: &[i64], value_bytes: usize) -> Self {
         let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(self.end()), LeaderEpoch(0));
         if let Some(id) = producer {
@@ -60,7 +59,7 @@ impl Log {
         self.batches.last().map_or(0, |(end, _)| *end) + self.hole
     }
 
-    /// What Kafka reads: whole batches as far as they fit, and the first one of an answer whatever its size.
+    /// Reads as Kafka does: complete batches up to the limit, and the first batch of a response regardless of its size.
     fn read(&self, asked: &FetchPartition, is_committed: bool, is_first: bool) -> PartitionData {
         let stable = self.stable.unwrap_or(self.end());
         let shown = if is_committed { stable } else { self.end() };
@@ -162,7 +161,7 @@ fn what_nobody_knows_is_no_time_of_zero() {
     assert_eq!(Unread::Since(9_000).age(5_000), Ok(Duration::ZERO), "the producer's clock is ahead");
 }
 
-/// Each with a log, an offset in it and the timestamp of the first record that is still to be read there.
+/// Each case has a log, an offset, and the expected first unread timestamp.
 #[tokio::test]
 async fn the_first_unread_record_is_found_whatever_stands_before_it() {
     let plain = || Log::default().batch(None, &[10, 11, 12], 9).batch(None, &[20], 9);
@@ -194,7 +193,7 @@ async fn the_first_unread_record_is_found_whatever_stands_before_it() {
             Unread::Unknown("the first unread record has no timestamp".into()),
         ),
     ];
-    // All at once, as the partitions of one leader, and each alone.
+    // Look them up together, as partitions of one leader, and separately.
     let all = cluster(cases.iter().map(|(_, log, ..)| log.clone()).collect()).await;
     let positions = cases.iter().enumerate().map(|(partition, (_, log, offset, _))| {
         position(i32::try_from(partition).unwrap(), *offset, log.end())

@@ -1,4 +1,4 @@
-//! The groups that one broker coordinates, all asked about at once: who watches a cluster costs it few requests.
+//! Describes all groups of one coordinator in batched requests, so that monitoring adds little load.
 
 use std::collections::BTreeMap;
 
@@ -17,22 +17,22 @@ use crate::cluster::{Cluster, Lane};
 use crate::error::{BrokerError, ClientError};
 use crate::share::ShareOffsets;
 
-/// So many groups are in one request.
+/// The maximum number of groups in one request.
 const GROUPS_MAX: usize = 200;
 
-/// A group of consumers, as its coordinator has it.
+/// A group's members and offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CoordinatedGroup {
     pub name: String,
-    /// How many members it has, where the coordinator told.
+    /// The number of members, if the group could be described.
     pub members: Option<usize>,
-    /// What it has committed; of a share group, its start offsets.
+    /// The committed offsets or, for a share group, the start offsets.
     pub committed: BTreeMap<TopicPartition, i64>,
-    /// Of a share group: how many offsets from there on are not finished.
+    /// For a share group, the number of unfinished offsets.
     pub lags: BTreeMap<TopicPartition, i64>,
 }
 
-/// The groups of one coordinator, and what could not be found out of some.
+/// The groups of one coordinator, and the errors for those that could not be fully described.
 #[derive(Debug, Default)]
 pub struct CoordinatedGroups {
     pub groups: Vec<CoordinatedGroup>,
@@ -40,7 +40,7 @@ pub struct CoordinatedGroups {
 }
 
 impl CoordinatedGroup {
-    /// Takes what is known; the error is that of the last partition of which nothing is.
+    /// Stores the available offsets, and returns the last per-partition error.
     fn take_share_offsets(&mut self, offsets: ShareOffsets) -> Result<(), BrokerError> {
         let mut outcome = Ok(());
         for (partition, found) in offsets {
@@ -60,7 +60,7 @@ impl CoordinatedGroup {
 }
 
 impl Cluster {
-    /// The groups that `broker` coordinates, of those that are `wanted` by their names.
+    /// The groups that `broker` coordinates and whose names `wanted` accepts.
     pub async fn groups_of(
         &self,
         broker: BrokerId,
@@ -73,7 +73,7 @@ impl Cluster {
         });
         let (mut by_kind, mut found) = (BTreeMap::<String, Vec<Str>>::new(), BTreeMap::new());
         for group in listed.await?.into_iter().filter(|group| wanted(&group.group_id)) {
-            // Brokers before 3.8 have no other type.
+            // Brokers before 3.8 report no type, and have only classic groups.
             let kind = if group.group_type.is_empty() { "classic" } else { &group.group_type };
             let kind = kind.to_lowercase();
             let name = group.group_id.to_string();
@@ -86,7 +86,7 @@ impl Cluster {
                 match count_members(&connection, kind, names).await {
                     Ok(counts) => counts.into_iter().for_each(|(name, count)| match count {
                         Ok(count) => drop(found.get_mut(&name).map(|group| group.members = Some(count))),
-                        // It has gone since.
+                        // The group was deleted after it was listed.
                         Err(error) if error.code == ErrorCode::GroupIdNotFound => {}
                         Err(error) => troubles.push(error.into()),
                     }),
@@ -124,7 +124,7 @@ impl Cluster {
         Ok(CoordinatedGroups { groups: found.into_values().collect(), troubles })
     }
 
-    /// What each of these groups has committed, as `coordinator` says, who has them all; or why it does not say.
+    /// The committed offsets, or the error, of each group. All must belong to `coordinator`.
     pub async fn committed_in(
         &self,
         coordinator: BrokerId,
@@ -133,7 +133,7 @@ impl Cluster {
         let connection = self.connection(coordinator, Lane::Requests).await?;
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
-        // All are on their way before the first answer is there.
+        // Pipeline the requests.
         let (mut asked, mut found) = (Vec::new(), Vec::new());
         for names in names.chunks(at_once) {
             let request = offset_fetch(version, names);
@@ -163,7 +163,7 @@ fn offset_fetch(version: i16, names: &[Str]) -> OffsetFetchRequest {
     OffsetFetchRequest { groups: names.iter().map(group).collect(), ..Default::default() }
 }
 
-/// An answer for several groups as one for each.
+/// Splits a multi-group response into one response for each group.
 fn by_group(names: &[Str], answer: OffsetFetchResponse) -> Vec<(Str, OffsetFetchResponse)> {
     if answer.groups.is_empty() {
         return names.first().map(|name| (name.clone(), answer)).into_iter().collect();
@@ -174,7 +174,7 @@ fn by_group(names: &[Str], answer: OffsetFetchResponse) -> Vec<(Str, OffsetFetch
 
 type Counts = Vec<(String, Result<usize, BrokerError>)>;
 
-/// How many members each of these groups of one kind has.
+/// The member count of each group. All must be of the same `kind`.
 async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Result<Counts, ClientError> {
     let counted = |name: &Str, code: i16, message: Option<&Str>, count: usize| {
         let checked = BrokerError::check(code, || format!("group {name}"), message.map(|message| &**message));
@@ -205,7 +205,7 @@ async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Re
             });
             Ok(count.collect())
         }
-        // Kafka Streams' own kind has members of another shape.
+        // Streams groups need a different API.
         _ => Ok(Vec::new()),
     }
 }

@@ -1,4 +1,4 @@
-//! Does what a membership protocol decides: asks the coordinator and the cluster, tells the reader, keeps the time.
+//! Runs a membership [`Protocol`]: sends its requests, delivers its events to the application, and keeps its timers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -20,20 +20,20 @@ use crate::cluster::Lane;
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};
 
-/// How long leaving may take.
+/// The timeout for leaving the group.
 const LEAVE_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// What a coordinator may take beyond the time that members have to join.
+/// Added to the rebalance timeout to get the timeout of JoinGroup and SyncGroup.
 const JOIN_GRACE: Duration = Duration::from_secs(5);
-/// How often a reader is looked for that has been away for too long.
+/// How often to check whether an application that exceeded `max.poll.interval.ms` has resumed.
 const READER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
-/// How often a topic that is subscribed to by its name and missing is looked for.
+/// How often to check for a subscribed topic that does not exist yet.
 const MISSING_TOPIC_INTERVAL: Duration = Duration::from_secs(1);
-/// The first LeaveGroup with a list of members.
+/// The first LeaveGroup version with a list of members.
 const LEAVE_SEVERAL_FROM: i16 = 3;
-/// The first ConsumerGroupHeartbeat that takes a pattern.
+/// The first ConsumerGroupHeartbeat version that takes a regex.
 const REGEX_FROM: i16 = 1;
 
-/// What the reader says.
+/// A command from the application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Command {
     Released,
@@ -44,7 +44,6 @@ pub(super) enum Command {
 type PendingCall = Pin<Box<dyn Future<Output = Result<Response, ClientError>> + Send>>;
 type PendingRefresh = Pin<Box<dyn Future<Output = Option<(BTreeSet<Arc<str>>, PartitionCounts)>> + Send>>;
 
-/// What came while nothing was to be done.
 enum Wakeup {
     Response(Result<Response, ClientError>),
     Topics(Option<(BTreeSet<Arc<str>>, PartitionCounts)>),
@@ -52,23 +51,21 @@ enum Wakeup {
     Time,
 }
 
-/// The reader, as far as it can be watched.
+/// Tracks the application against `max.poll.interval.ms`.
 pub(super) struct Reader {
-    /// Since when it is at work, in milliseconds, plus one; 0 while it waits.
+    /// When processing began, in milliseconds plus one; 0 while the application is waiting.
     pub(super) busy_since: Arc<AtomicU64>,
-    /// How long it may be.
     pub(super) poll_interval_max: Duration,
 }
 
 impl Reader {
-    /// When it has been away for too long; `None` while it waits.
+    /// When the poll interval expires; `None` while the application is waiting.
     fn deadline(&self) -> Option<Duration> {
         let since = self.busy_since.load(Ordering::Relaxed).checked_sub(1)?;
         Some(Duration::from_millis(since).saturating_add(self.poll_interval_max))
     }
 }
 
-/// Drives one membership.
 pub(super) struct Driver {
     group: Group,
     protocol: Box<dyn Protocol>,
@@ -79,7 +76,7 @@ pub(super) struct Driver {
     call: Option<PendingCall>,
     refresh: Option<PendingRefresh>,
     refresh_at: Duration,
-    /// How many times the reader was told to let go and has not yet.
+    /// The number of revocations that the application has not confirmed yet.
     releasing: usize,
 }
 
@@ -108,7 +105,7 @@ impl Driver {
         }
     }
 
-    /// Runs until the reader leaves, is gone, or the membership fails.
+    /// Runs until the member leaves, is dropped, or fails.
     pub(super) async fn run(
         mut self,
         events: mpsc::UnboundedSender<MembershipEvent>,
@@ -116,7 +113,7 @@ impl Driver {
     ) {
         let clock = Arc::clone(&self.group.cluster().options().clock);
         if !self.begin(&clock).await {
-            // Nothing is known of the topics yet: the first look again will tell.
+            // The metadata request failed; the next refresh fills in the partition counts.
             self.protocol.subscribed(clock.elapsed(), &self.subscription.topics, &PartitionCounts::new());
         }
         loop {
@@ -137,7 +134,7 @@ impl Driver {
                     continue;
                 }
                 Step::Fail(error) => {
-                    // Where the reader is gone nobody needs to know.
+                    // The application may already be gone.
                     let _ = events.send(MembershipEvent::Failed(error));
                     return self.leave().await;
                 }
@@ -167,7 +164,7 @@ impl Driver {
                 }
                 Wakeup::Command(Some(Command::RefreshTopics)) => self.refresh_at = Duration::ZERO,
                 Wakeup::Command(Some(Command::Leave)) => return self.leave().await,
-                // Dropped without leaving, as if it had been killed.
+                // Dropped without leaving: the session times out, as after a crash.
                 Wakeup::Command(None) => return,
                 Wakeup::Time => {}
             }
@@ -175,7 +172,7 @@ impl Driver {
         }
     }
 
-    /// What the topics are, before the first join: else it would be for none of them.
+    /// Resolves the subscription before the first join, which would otherwise have no topics.
     async fn begin(&mut self, clock: &Arc<dyn Clock>) -> bool {
         self.refresh_topics(clock.elapsed());
         let Some(refresh) = self.refresh.take() else { return false };
@@ -208,7 +205,7 @@ impl Driver {
         }
     }
 
-    /// A reader that does not come back loses its partitions, as Kafka's clients have it.
+    /// As in Kafka's clients, an application that exceeds `max.poll.interval.ms` loses its partitions.
     async fn check_poll_interval(&mut self, now: Duration) {
         let is_away = self.reader.deadline().is_some_and(|deadline| now >= deadline);
         if is_away && !self.is_paused {
@@ -224,7 +221,7 @@ impl Driver {
         }
     }
 
-    /// A coordinator that is none, or cannot be reached, is looked for again.
+    /// Triggers coordinator discovery if the coordinator has moved or is unreachable.
     fn check_coordinator(&self, answer: &Result<Response, ClientError>) {
         let code = match answer {
             Ok(Response::Join(response)) => response.error_code,
@@ -240,7 +237,7 @@ impl Driver {
         }
     }
 
-    /// Looks at the topics from time to time: what a pattern matches, and how many partitions there are.
+    /// Periodically refreshes the topics that match the pattern, and their partition counts.
     fn refresh_topics(&mut self, now: Duration) {
         if self.refresh.is_some() || now < self.refresh_at {
             return;
@@ -259,7 +256,7 @@ impl Driver {
     }
 }
 
-/// What a future in a slot comes to; never where there is none.
+/// Awaits the future in `slot`. Never resolves if the slot is empty.
 async fn poll_slot<T>(slot: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>) -> T {
     match slot {
         Some(future) => future.await,
@@ -269,7 +266,7 @@ async fn poll_slot<T>(slot: &mut Option<Pin<Box<dyn Future<Output = T> + Send>>>
 
 fn event(notification: Notification) -> MembershipEvent {
     let partitions = |parts: Vec<PartitionKey>| {
-        // A name that no topic can have is in no log that could be read.
+        // An invalid topic name cannot belong to a readable log.
         let partition = |(topic, partition): PartitionKey| {
             Some(TopicPartition::new(TopicName::new(&topic).ok()?, partition))
         };
@@ -295,7 +292,7 @@ fn send_call(group: Group, next_call: Call, poll_interval_max: Duration) -> Pend
             }
             Call::Reconcile(mut request) => {
                 let in_version = |version| {
-                    // An older coordinator goes by the names alone, which this member keeps up to date.
+                    // An older coordinator uses only the topic names, which this member keeps up to date.
                     request.subscribed_topic_regex.take_if(|_| version < REGEX_FROM);
                     request
                 };
@@ -326,7 +323,7 @@ async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<PartitionCounts
     Ok(partition_counts(&metadata, |topic| topics.iter().any(|wanted| **wanted == *topic)))
 }
 
-/// Partitions are counted where the topic can be used.
+/// The partition counts of the selected topics that have no error.
 fn partition_counts(metadata: &ClusterMetadata, is_meant: impl Fn(&str) -> bool) -> PartitionCounts {
     let usable =
         metadata.topics.iter().filter(|(name, topic)| topic.error == ErrorCode::None && is_meant(name));
@@ -345,7 +342,7 @@ async fn names_of(group: &Group, ids: Vec<Uuid>) -> Result<BTreeMap<Uuid, Arc<st
     Ok(named.filter_map(|topic| Some((topic.topic_id, (&**topic.name.as_ref()?).into()))).collect())
 }
 
-/// What is subscribed to now; `None` where nobody says, for now.
+/// The currently subscribed topics and their partition counts; `None` if metadata is unavailable.
 async fn fetch_topics(
     group: &Group,
     subscription: &Subscription,
@@ -368,8 +365,8 @@ async fn fetch_topics(
     Some((topics, layout))
 }
 
-/// Leaves by another connection than the one where a join may be waiting; what cannot be said in time is left to the
-/// session's end.
+/// Leaves the group, on a different connection from the one where a JoinGroup may be pending. If this times out, the
+/// session expires instead.
 async fn send_leave(group: &Group, leave_request: LeaveRequest) {
     let clock = Arc::clone(&group.cluster().options().clock);
     let saying = async {
@@ -385,7 +382,7 @@ async fn send_leave(group: &Group, leave_request: LeaveRequest) {
         Ok::<(), ClientError>(())
     };
     tokio::select! {
-        // Either way the member is gone: the coordinator notices in time.
+        // Errors are ignored: the session then expires.
         _ = saying => {}
         () = clock.wait(LEAVE_REQUEST_TIMEOUT) => {}
     }

@@ -1,7 +1,7 @@
-//! A group as its coordinator knows it: who that is, and the offsets that are committed there.
+//! A handle to a group: its coordinator and its committed offsets.
 //!
-//! Reading and committing find the coordinator anew where it has moved, and wait where it is still loading. A commit
-//! that the coordinator took is never sent again; one whose answer was lost may be, which changes nothing.
+//! Requests are retried if the coordinator moves or is loading. A successful commit is never resent; one whose response
+//! was lost may be, which is harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,30 +22,29 @@ use crate::coordinator::{Coordinator, Kind};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 
-/// The last versions that name topics by their names; behind them topics have their ids alone, so that nothing is
-/// committed to another topic of the same name.
+/// The last OffsetCommit and OffsetFetch version that identifies topics by name. Later versions use ids, which prevents
+/// committing to a recreated topic.
 pub(super) const NAMES_UP_TO: i16 = 9;
-/// The first OffsetFetch that asks for several groups at once.
+/// The first OffsetFetch version that takes several groups.
 pub(super) const FETCH_SEVERAL_FROM: i16 = 8;
-/// The first OffsetFetch that takes "all partitions", and the first that waits for transactions.
+/// The first OffsetFetch versions that support "all partitions" and `require_stable`.
 pub(super) const FETCH_ALL_FROM: i16 = 2;
 const FETCH_STABLE_FROM: i16 = 7;
 
-/// An offset that a group has committed, or shall.
+/// A committed offset, like Kafka's `OffsetAndMetadata`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Committed {
     /// The next offset to read.
     pub offset: i64,
-    /// The epoch of the record before it; -1 where that is not known.
+    /// The leader epoch of the preceding record, or -1.
     pub leader_epoch: i32,
-    /// What was committed with it.
     pub metadata: String,
 }
 
-/// What a group has committed; each partition may fail alone.
+/// A group's committed offsets, with per-partition errors.
 pub type CommittedOffsets = BTreeMap<TopicPartition, Result<Committed, ErrorCode>>;
 
-/// A group at its coordinator. Cheap to clone.
+/// A handle to a group. Cheap to clone.
 #[derive(Clone)]
 pub struct Group {
     coordinator: Coordinator,
@@ -53,49 +52,43 @@ pub struct Group {
 }
 
 impl Group {
-    /// The group called `id`, whether it exists or not.
+    /// The group need not exist.
     #[must_use]
     pub fn new(cluster: &Cluster, id: &str) -> Self {
         Self { coordinator: Coordinator::new(cluster, Kind::Group, id), is_patient: false }
     }
 
-    /// With `is_patient` a member waits for a coordinator that cannot be reached, however long; else for a minute or so.
+    /// If set, a member waits indefinitely for an unreachable coordinator, instead of about a minute.
     #[must_use]
     pub fn with_unlimited_retries(self, is_patient: bool) -> Self {
         Self { is_patient, ..self }
     }
 
-    /// Its name.
     #[must_use]
     pub fn id(&self) -> &str {
         self.coordinator.key()
     }
 
-    /// The cluster that it lives in.
     #[must_use]
     pub fn cluster(&self) -> &Cluster {
         self.coordinator.cluster()
     }
 
-    /// The broker that coordinates it, as far as is known; found where it is not.
-    ///
-    /// # Errors
-    /// Where no broker says, in [`crate::ClientOptions::api_timeout`].
+    /// The group's coordinator, retrying for up to [`crate::ClientOptions::api_timeout`].
     pub async fn coordinator(&self) -> Result<BrokerId, ClientError> {
         self.cluster().retrying(|| self.coordinator.broker()).await
     }
 
-    /// Forgets who coordinates: it turned out to be another, or cannot be reached.
+    /// Clears the cached coordinator, because it moved or is unreachable.
     pub(super) fn forget_coordinator(&self) {
         self.coordinator.forget();
     }
 
-    /// A connection to the coordinator.
     pub(super) async fn connection(&self, lane: Lane) -> Result<Connection, ClientError> {
         self.coordinator.connection(lane).await
     }
 
-    /// What the coordinator answers at the other end of `connection`; see [`Cluster::await_response`].
+    /// Awaits a response from the coordinator; see [`Cluster::await_response`].
     pub(super) async fn answer<R: Request>(
         &self,
         connection: &Connection,
@@ -104,10 +97,7 @@ impl Group {
         self.coordinator.answer(connection, pending).await
     }
 
-    /// Asks the coordinator, wherever it is by now, until it answers with another code than "not I" or "not yet".
-    ///
-    /// # Errors
-    /// The last attempt's, after [`crate::ClientOptions::api_timeout`]. Codes that are final are answers.
+    /// Sends a request to the group's coordinator, with the retries of [`Coordinator::ask`].
     pub async fn ask<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
@@ -117,11 +107,8 @@ impl Group {
         self.coordinator.ask(request, version_max, code).await
     }
 
-    /// What is committed for `partitions`, or for all that have a commit; partitions without one are left out.
-    /// With `stable` it waits until transactions that commit offsets have ended.
-    ///
-    /// # Errors
-    /// The group's own error, or that nobody answers.
+    /// The committed offsets of `partitions`, or of all partitions. Partitions without one are omitted. With `stable`,
+    /// waits for transactions with pending offset commits to end.
     pub async fn committed(
         &self,
         partitions: Option<&[TopicPartition]>,
@@ -129,14 +116,14 @@ impl Group {
     ) -> Result<CommittedOffsets, ClientError> {
         let ids = match partitions {
             Some(partitions) => self.topic_ids(partitions.iter()).await,
-            // Of all partitions of the group the answer would name none.
+            // With topic ids, a response for all partitions would contain no topic names.
             None => TopicIds::default(),
         };
         let found = self.committed_by(partitions, stable, &ids).await?;
         if !found.values().any(|found| matches!(found, Err(ErrorCode::UnknownTopicId))) {
             return Ok(found);
         }
-        // A topic is another by now.
+        // A topic was recreated, so its cached id is stale.
         ids.keys().for_each(|name| self.cluster().forget_topic(name));
         self.committed_by(partitions, stable, &TopicIds::default()).await
     }
@@ -153,7 +140,7 @@ impl Group {
         Ok(committed_of(&response, ids))
     }
 
-    /// The ids of all these topics; none at all where one has none, or is not there.
+    /// The ids of all these topics; empty if any topic is missing or has no id.
     async fn topic_ids(&self, partitions: impl Iterator<Item = &TopicPartition>) -> TopicIds {
         let mut ids = TopicIds::new();
         for partition in partitions {
@@ -208,9 +195,9 @@ impl Group {
         OffsetFetchRequest { groups: vec![group], require_stable, ..Default::default() }
     }
 
-    /// Commits `offsets` as the member that `identity` says, or as nobody's member (a tool's commit, which an active
-    /// group refuses). `topic_ids_read` has the topics that they count in, where that is known: to another one that has the
-    /// name by now nothing is committed (UNKNOWN_TOPIC_ID). Returns what became of each partition.
+    /// Commits `offsets` as the given member or, with the default identity, as an admin client, which an active group
+    /// rejects. `topic_ids_read` has the ids of the topics that the offsets belong to, if known; a commit to a
+    /// recreated topic fails with UNKNOWN_TOPIC_ID. Returns each partition's error code.
     pub async fn commit(
         &self,
         identity: &Identity,
@@ -226,7 +213,7 @@ impl Group {
         };
         let mut outcomes = BTreeMap::new();
         if offsets.keys().any(|partition| known(partition).is_some()) && !self.commits_by_id().await? {
-            // By its name the offset would count in whichever topic has it.
+            // A commit by name would apply to a recreated topic, so compare the ids here.
             let names: BTreeSet<&str> = offsets.keys().map(|partition| partition.topic.as_str()).collect();
             let names: Vec<&str> = names.into_iter().collect();
             let metadata = self.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
@@ -267,7 +254,7 @@ impl Group {
         Ok(outcomes)
     }
 
-    /// Whether the coordinator takes topic ids with a commit.
+    /// Whether the coordinator's OffsetCommit supports topic ids.
     async fn commits_by_id(&self) -> Result<bool, ClientError> {
         let connection = self.cluster().retrying(|| self.connection(Lane::Requests)).await?;
         Ok(connection.version_of::<OffsetCommitRequest>(i16::MAX)? > NAMES_UP_TO)
@@ -278,7 +265,7 @@ impl Group {
     }
 }
 
-/// The ids of topics by their names.
+/// Topic ids by name.
 type TopicIds = BTreeMap<Box<str>, Uuid>;
 
 fn commit_topics<'a>(
@@ -308,7 +295,7 @@ fn version_max(ids: &TopicIds) -> i16 {
     if ids.is_empty() { NAMES_UP_TO } else { i16::MAX }
 }
 
-/// A topic's name, which an answer may have left to its id.
+/// A topic's name, looked up by id if the response has none.
 fn name_of<'a>(name: &'a str, id: Uuid, ids: &'a TopicIds) -> &'a str {
     let by_id = || ids.iter().find(|(_, known)| **known == id).map_or("", |(name, _)| name);
     if name.is_empty() { by_id() } else { name }
@@ -326,7 +313,7 @@ fn first_group_error(response: &OffsetFetchResponse) -> i16 {
     response.groups.first().map_or(response.error_code, |group| group.error_code)
 }
 
-/// The group's error, else the first of a partition: a coordinator that loads says so there in old versions.
+/// The group's error code, or else the first partition's: old versions report a loading coordinator there.
 fn first_fetch_error(response: &OffsetFetchResponse) -> i16 {
     let group = first_group_error(response);
     let mut flat = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.error_code);

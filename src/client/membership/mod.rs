@@ -1,13 +1,13 @@
-//! Membership in a consumer group: which partitions are this reader's now, by either of Kafka's protocols.
+//! Consumer group membership, with the classic or the consumer (KIP-848) protocol.
 //!
-//! - [`Membership`]: joins, heartbeats, rebalances and leaves in the background; tells the reader what it may read.
-//! - [`Group`]: the group at its coordinator: committed offsets, read and written.
-//! - [`CoordinatedGroups`]: all groups of one broker at once, for who watches a cluster.
-//! - [`Assignor`]: what the leader of a classic group shares out by.
+//! - [`Membership`]: joins, heartbeats, rebalances and leaves in the background, and reports assignment changes.
+//! - [`Group`]: fetches and commits a group's offsets.
+//! - [`CoordinatedGroups`]: describes all groups of one broker, for monitoring.
+//! - [`Assignor`]: the assignment strategies of a classic group's leader.
 //!
-//! The reader's side of the bargain: after [`MembershipEvent::Revoked`] it stops reading those partitions, commits what
-//! it has done, and calls [`Membership::released`]; until then nobody else gets them (as long as it does so within
-//! `max.poll.interval.ms`). What is [`MembershipEvent::Lost`] is others' already: commits for it are refused.
+//! After [`MembershipEvent::Revoked`], the application must stop reading those partitions, commit its progress and call
+//! [`Membership::released`]. They are not reassigned before that, provided it takes less than `max.poll.interval.ms`.
+//! Partitions in [`MembershipEvent::Lost`] have already been reassigned, and commits for them are rejected.
 
 mod assignor;
 mod classic;
@@ -40,22 +40,20 @@ use tokio::task::JoinHandle;
 use crate::config::{GroupOptions, GroupProtocol};
 use crate::error::ClientError;
 
-/// How long leaving may take, whatever the driver waits for.
+/// The overall timeout of [`Membership::leave`].
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Under what name a member commits; `Identity::default()` is nobody's member.
+/// Identifies the member in an offset commit. The default value commits as a non-member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The member's id.
     pub member_id: Str,
-    /// The classic group's generation, or the member's epoch; -1 outside of both.
+    /// The generation of a classic group, or the member epoch; -1 if not a member.
     pub generation_or_epoch: i32,
     /// `group.instance.id`.
     pub instance_id: Option<Str>,
 }
 
 impl Identity {
-    /// Whether it is a member's, of some generation.
     #[must_use]
     pub fn is_member(&self) -> bool {
         !self.member_id.is_empty() && self.generation_or_epoch > 0
@@ -68,58 +66,55 @@ impl Default for Identity {
     }
 }
 
-/// Which topics a member wants.
 #[derive(Debug, Clone, Default)]
 pub struct Subscription {
     pub topics: BTreeSet<Arc<str>>,
-    /// By pattern; topics that come later are found within `metadata.max.age.ms`.
+    /// Topics that are created later are matched within `metadata.max.age.ms`.
     pub pattern: Option<Regex>,
-    /// Whether the pattern passes over Kafka's own topics.
+    /// Whether the pattern excludes internal topics.
     pub excludes_internal: bool,
 }
 
-/// What the reader is told.
+/// A change of the assignment.
 #[derive(Debug)]
 pub enum MembershipEvent {
-    /// These may be read from now on, besides what was before. None at all says that the group has settled.
+    /// Partitions added to the assignment. An empty list means that a rebalance completed without adding any.
     Assigned(Vec<TopicPartition>),
-    /// These are to be given up: commit, then [`Membership::released`].
+    /// The application must commit these, then call [`Membership::released`].
     Revoked(Vec<TopicPartition>),
-    /// These are others' already.
+    /// These have already been reassigned.
     Lost(Vec<TopicPartition>),
-    /// The membership has failed for good.
+    /// The membership has failed permanently.
     Failed(MembershipError),
 }
 
-/// Why a membership failed.
 #[derive(Debug, Clone, Error)]
 pub enum MembershipError {
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The group agreed on something that this member never offered.
     #[error("the group has chosen the assignor {0:?}, which klamm does not support")]
     UnknownAssignor(String),
-    /// The leader sent what is no assignment.
     #[error("the group leader sent a malformed assignment")]
     UnreadableAssignment,
-    /// The background work has ended without a word.
+    /// The background task ended without an error.
     #[error("the membership ended unexpectedly")]
     Ended,
 }
 
-/// A member of a group. [`Membership::leave`] takes leave; dropped, it stops and its session runs out.
+/// A member of a group. If it is dropped without [`Membership::leave`], its session times out.
 pub struct Membership {
     events: mpsc::UnboundedReceiver<MembershipEvent>,
     commands: mpsc::UnboundedSender<driver::Command>,
     identity: Arc<Mutex<Identity>>,
-    /// Since when the reader is at work, in milliseconds of the clock, plus one; 0 while it waits.
+    /// When processing began, in milliseconds of the clock plus one; 0 while the application is waiting.
     busy_since: Arc<AtomicU64>,
     group: Group,
     task: JoinHandle<()>,
 }
 
 impl Membership {
-    /// Joins in the background, on the current runtime. `member_id` is for the new protocol: unique in the world.
+    /// Joins in the background, on the current runtime. `member_id` is used by the consumer protocol and must be
+    /// globally unique.
     #[must_use]
     pub fn join(
         group: &Group,
@@ -157,46 +152,46 @@ impl Membership {
         Self { events, commands, identity, busy_since, group: group.clone(), task }
     }
 
-    /// What comes next.
     pub async fn next(&mut self) -> MembershipEvent {
         self.events.recv().await.unwrap_or(MembershipEvent::Failed(MembershipError::Ended))
     }
 
-    /// What is there without waiting.
+    /// The next event, if one is queued.
     pub fn try_next(&mut self) -> Option<MembershipEvent> {
         self.events.try_recv().ok()
     }
 
-    /// The partitions of the oldest [`MembershipEvent::Revoked`] are no longer read, and what was done is committed.
+    /// Confirms the oldest [`MembershipEvent::Revoked`]: its partitions are no longer read, and their offsets are
+    /// committed.
     pub fn released(&self) {
-        // Where the driver has ended there is nobody to tell.
+        // The send fails only if the driver has ended.
         let _ = self.commands.send(driver::Command::Released);
     }
 
-    /// The reader has found topics changed: the group shall hear of it now, not at the next look from time to time.
+    /// Refreshes topic metadata now instead of at the next interval.
     pub fn refresh_topics(&self) {
         let _ = self.commands.send(driver::Command::RefreshTopics);
     }
 
-    /// The reader is at work, and may take `max.poll.interval.ms` for it.
+    /// Starts the `max.poll.interval.ms` timer.
     pub fn start_processing(&self) {
         let now_ms = self.group.cluster().options().clock.elapsed_ms();
         self.busy_since.store(now_ms.unsigned_abs() + 1, Ordering::Relaxed);
     }
 
-    /// The reader waits for more: no time runs.
+    /// Stops the `max.poll.interval.ms` timer.
     pub fn start_waiting(&self) {
         self.busy_since.store(0, Ordering::Relaxed);
     }
 
-    /// Under what name offsets are committed now.
+    /// The current member id and generation, for committing offsets.
     #[must_use]
     pub fn identity(&self) -> Identity {
         self.identity.lock().clone()
     }
 
-    /// Leaves the group, so that others get the partitions at once; a static member keeps its place for as long as its
-    /// session lasts. Ends within a few seconds, whatever the coordinator does.
+    /// Leaves the group, so that its partitions are reassigned immediately. A static member keeps them until its
+    /// session times out. Returns within a few seconds even if the coordinator does not respond.
     pub async fn leave(self) {
         let _ = self.commands.send(driver::Command::Leave);
         let clock = Arc::clone(&self.group.cluster().options().clock);

@@ -1,5 +1,5 @@
-//! What a membership protocol asks of the world and is told by it. The protocols decide ([`super::classic`],
-//! [`super::reconciling`]); the driver does.
+//! The interface between the membership state machines ([`super::classic`], [`super::reconciling`]), which perform no
+//! I/O, and the driver.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,45 +21,44 @@ use super::{Identity, MembershipError};
 use crate::error::ClientError;
 use crate::options::Backoff;
 
-/// After so many failures in a row of a kind that may pass, the group is given up: a minute or so.
+/// The membership fails after this many consecutive retriable errors, which takes about a minute.
 const FAILURES_MAX: u32 = 60;
 
-/// What is to be done next.
+/// The driver's next action.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// To be asked; the answer comes back through [`Protocol::on_response`]. One at a time.
+    /// Send this and pass the result to [`Protocol::on_response`]. Only one is in flight at a time.
     Send(Box<Call>),
-    /// The reader is to be told.
+    /// Notify the application.
     Notify(Notification),
-    /// Nothing before this time, unless something comes.
+    /// Wait for an input, or until this time.
     Wait(Option<Duration>),
-    /// The membership has failed for good.
+    /// The membership has failed permanently.
     Fail(MembershipError),
 }
 
-/// What the reader is told. After [`Notification::Revoke`] it says when it has let go.
+/// An event for the application. It confirms a [`Notification::Revoke`] through [`Protocol::released`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Notification {
-    /// These come to what is read already; none where the group has settled without more for this member.
+    /// Partitions added to the assignment; empty if a rebalance completed without adding any.
     Assigned(Vec<PartitionKey>),
     Revoke(Vec<PartitionKey>),
     Lost(Vec<PartitionKey>),
 }
 
-/// What is asked.
+/// A request to the coordinator, or a metadata lookup.
 #[derive(Debug, PartialEq)]
 pub(super) enum Call {
     Join(JoinGroupRequest),
     Sync(SyncGroupRequest),
     Heartbeat(HeartbeatRequest),
     Reconcile(ConsumerGroupHeartbeatRequest),
-    /// How many partitions these topics have.
+    /// Look up the partition counts of these topics.
     PartitionCounts(Vec<Arc<str>>),
-    /// What the topics of these ids are called.
+    /// Look up the names of these topic ids.
     Names(Vec<Uuid>),
 }
 
-/// What came back.
 #[derive(Debug)]
 pub(super) enum Response {
     Join(JoinGroupResponse),
@@ -70,47 +69,45 @@ pub(super) enum Response {
     Names(BTreeMap<Uuid, Arc<str>>),
 }
 
-/// How a member says goodbye.
 #[derive(Debug, PartialEq)]
 pub(super) enum LeaveRequest {
     Classic(LeaveGroupRequest),
     Reconciling(ConsumerGroupHeartbeatRequest),
 }
 
-/// A membership protocol, from a member's side.
+/// The member side of a group protocol.
 pub(super) trait Protocol: Send {
-    /// What to do now.
     fn next(&mut self, now: Duration) -> Step;
 
-    /// The answer to the last question, or why there is none.
+    /// Handles the result of the last call.
     fn on_response(&mut self, now: Duration, answer: Result<Response, ClientError>);
 
-    /// The reader has let go of what it was told to give up.
+    /// The application has finished revoking partitions.
     fn released(&mut self, now: Duration);
 
-    /// From now on failures that may pass never end the membership.
+    /// Retriable errors never end the membership after this is called.
     fn retry_forever(&mut self);
 
-    /// Topics beyond the subscription whose partitions this member must keep an eye on.
+    /// Topics outside the subscription whose partition counts this member must monitor, as the group leader.
     fn watched(&self) -> Vec<Arc<str>>;
 
-    /// What is subscribed to by name, and how many partitions that and what is watched have now.
+    /// Updates the subscribed topics, and the partition counts of subscribed and watched topics.
     fn subscribed(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts);
 
-    /// The reader has not come back for too long: others shall have its partitions.
+    /// Leaves the group because the application exceeded `max.poll.interval.ms`.
     fn pause(&mut self) -> Option<LeaveRequest>;
 
-    /// The reader is back.
+    /// Rejoins after a pause.
     fn resume(&mut self, now: Duration);
 
-    /// How to leave for good; `None` where there is nothing to leave, or a static member stays.
+    /// The request for leaving; `None` if not a member, or if a static member stays.
     fn leave_request(&self) -> Option<LeaveRequest>;
 
-    /// Under what name offsets may be committed now.
+    /// The current member id and generation, for committing offsets.
     fn identity(&self) -> Identity;
 }
 
-/// What both protocols keep alike: what is to be told, and how patience runs out.
+/// State common to both protocols: pending notifications and the retry count.
 #[derive(Debug, Default)]
 pub(super) struct Common {
     pub(super) notifications: VecDeque<Notification>,
@@ -126,7 +123,7 @@ impl Common {
         Self { backoff, ..Default::default() }
     }
 
-    /// What comes before anything the protocol wants.
+    /// The step that takes priority over the protocol's own, if any.
     pub(super) fn first(&mut self) -> Option<Step> {
         if let Some(notifications) = self.notifications.pop_front() {
             return Some(Step::Notify(notifications));
@@ -146,7 +143,7 @@ impl Common {
         self.failures = 0;
     }
 
-    /// When to try again after one more failure; gives up after too many.
+    /// Counts a failure and returns the time of the retry. Too many failures end the membership.
     pub(super) fn after_failure(&mut self, now: Duration, error: ClientError) -> Duration {
         self.failures = self.failures.saturating_add(1);
         if self.failures >= FAILURES_MAX && !(self.is_patient && error.is_retriable()) {

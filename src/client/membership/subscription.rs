@@ -1,11 +1,11 @@
-//! What members tell each other through a classic group's coordinator, as Java's and librdkafka's clients write it.
+//! The embedded consumer protocol of classic groups, compatible with the Java client and librdkafka.
 //!
 //! ```text
 //! subscription, assignment   version int16, then the message of that version; a newer one is read as the newest known
 //! sticky's user data         [topic string, [partition int32]], generation int32 (absent in its version 0)
-//! cooperative-sticky's       generation int32; what is owned stands in the subscription itself
+//! cooperative-sticky's       generation int32; the owned partitions are in the subscription itself
 //! ```
-//! What cannot be read costs its member its partitions, not the group its assignment.
+//! A member whose subscription is malformed gets no partitions; the rest of the group is assigned normally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,18 +24,18 @@ use super::assignor::{Assignor, PartitionKey, Subscriber};
 /// The newest version of both messages.
 const VERSION: i16 = 3;
 
-/// What a member says of itself when it joins.
+/// The subscription that this member sends in JoinGroup.
 #[derive(Debug, Clone, Default)]
 pub(super) struct MemberSubscription<'a> {
     pub(super) topics: Vec<&'a str>,
-    /// What it reads while the group rebalances, or had before.
+    /// The partitions it keeps during the rebalance, or owned before.
     pub(super) owned: &'a [PartitionKey],
     pub(super) generation: i32,
     pub(super) rack: Option<&'a str>,
 }
 
 impl MemberSubscription<'_> {
-    /// The metadata under one assignor's name.
+    /// Encodes the JoinGroup protocol metadata for one assignor.
     pub(super) fn encode(&self, assignor: Assignor, keeps_while_joining: bool) -> Bytes {
         let user_data = match assignor {
             Assignor::Range | Assignor::RoundRobin => None,
@@ -57,7 +57,7 @@ impl MemberSubscription<'_> {
     }
 }
 
-/// What another member said; `None` where that cannot be read.
+/// Decodes another member's subscription; `None` if it is malformed.
 pub(super) fn read_subscription(
     assignor: Assignor,
     member_id: &str,
@@ -74,14 +74,14 @@ pub(super) fn read_subscription(
     let user_data = subscription.user_data.unwrap_or_default();
     match assignor {
         Assignor::Range | Assignor::RoundRobin => {}
-        // Members that revoke everything before they join say in the user data what they had.
+        // Eager members report their previous partitions in the user data.
         Assignor::Sticky => {
             (owned, generation) = read_sticky_user_data(user_data).unwrap_or((Vec::new(), -1));
         }
         Assignor::CooperativeSticky if generation < 0 => {
             generation = match user_data.len() {
                 4 => (&user_data[..]).get_i32(),
-                // librdkafka writes sticky's there.
+                // librdkafka uses the sticky assignor's format here.
                 _ => read_sticky_user_data(user_data).map_or(-1, |(_, generation)| generation),
             };
         }
@@ -96,7 +96,7 @@ pub(super) fn read_subscription(
     })
 }
 
-/// A member's share as it is sent to it.
+/// Encodes a member's assignment for SyncGroup.
 pub(super) fn encode_assignment(share: &[PartitionKey]) -> Bytes {
     let partitions = by_topic(share)
         .into_iter()
@@ -104,7 +104,7 @@ pub(super) fn encode_assignment(share: &[PartitionKey]) -> Bytes {
     versioned(&ConsumerProtocolAssignment { assigned_partitions: partitions.collect(), user_data: None })
 }
 
-/// A share as it came; nothing at all is an empty share, `None` what cannot be read.
+/// Decodes an assignment. No bytes means an empty assignment; `None` means malformed.
 #[must_use]
 pub fn read_assignment(bytes: Bytes) -> Option<Vec<(Arc<str>, i32)>> {
     if bytes.is_empty() {
@@ -118,7 +118,7 @@ pub fn read_assignment(bytes: Bytes) -> Option<Vec<(Arc<str>, i32)>> {
     Some(parts.collect())
 }
 
-/// The topics that a subscription names; `None` where it cannot be read.
+/// The topics of an encoded subscription; `None` if it is malformed.
 #[must_use]
 pub fn read_subscribed_topics(bytes: Bytes) -> Option<Vec<String>> {
     let subscription: ConsumerProtocolSubscription = read_versioned(bytes)?;
@@ -136,7 +136,7 @@ pub(super) fn by_topic(parts: &[PartitionKey]) -> BTreeMap<Arc<str>, Vec<i32>> {
 fn versioned<M: Message>(message: &M) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(VERSION);
-    // Both messages can be said in every version: no name in them is longer than a topic's may be.
+    // Encoding cannot fail, because no string is longer than a topic name.
     bytes.put(encode_to_bytes(message, VERSION).unwrap_or_default());
     bytes.freeze()
 }
@@ -161,7 +161,7 @@ fn sticky_user_data(owned: &[PartitionKey], generation: i32) -> Bytes {
     bytes.freeze()
 }
 
-/// What it had, and in which generation (-1 in version 0, which does not say).
+/// Decodes the previous partitions and their generation, which is -1 in version 0.
 fn read_sticky_user_data(mut bytes: Bytes) -> Option<(Vec<PartitionKey>, i32)> {
     let mut parts = Vec::new();
     for _ in 0..bytes.try_get_i32().ok()? {
@@ -240,7 +240,7 @@ mod tests {
         assert_eq!(read_assignment(encode_assignment(&owned())), Some(owned()));
         assert_eq!(read_assignment(Bytes::new()), Some(Vec::new()));
         assert_eq!(read_assignment(Bytes::from_static(&[0, 0, 127])), None);
-        // A version that is not there yet reads as the newest that is.
+        // A future version is decoded as the newest known one.
         let mut newer = BytesMut::from(&encode_assignment(&owned())[..]);
         newer[1] = 9;
         assert_eq!(read_assignment(newer.freeze()), Some(owned()));

@@ -27,14 +27,14 @@ use super::*;
 use crate::fake::{Asked, Fake, Reply};
 use crate::{ClientOptions, Cluster};
 
-/// A group of one: whoever joins leads, in a new generation each time.
+/// A group with one member, which is the leader of a new generation at each join.
 #[derive(Default)]
 struct Coordinator1 {
     joins: AtomicUsize,
     heartbeats: AtomicUsize,
-    /// The first so many joins are told that the coordinator is elsewhere.
+    /// The number of initial joins that fail with NOT_COORDINATOR.
     is_elsewhere: usize,
-    /// Every heartbeat says that the group rebalances, in the first generation.
+    /// In the first generation, every heartbeat returns REBALANCE_IN_PROGRESS.
     rebalances: bool,
     left: tokio::sync::Notify,
 }
@@ -142,7 +142,7 @@ async fn a_member_joins_rebalances_and_takes_leave() {
     assert_eq!(partitions(membership.next().await), ("assigned", vec![0, 1]));
     assert_eq!(membership.identity().generation_or_epoch, 1);
     assert_eq!(partitions(membership.next().await), ("revoked", vec![0, 1]));
-    // Until the reader has let go, the member does not join again.
+    // The member does not rejoin until the application confirms the revocation.
     assert_eq!(coordinator.joins.load(Ordering::SeqCst), 2);
     membership.released();
     assert_eq!(partitions(membership.next().await), ("assigned", vec![0, 1]));

@@ -1,10 +1,10 @@
-//! `buffer.memory`: how much may be on its way.
+//! Accounting for `buffer.memory`.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
-/// Counts bytes that are on their way.
+/// Counts the bytes of batches that have not completed.
 #[derive(Debug)]
 pub(super) struct Budget {
     used: AtomicUsize,
@@ -17,7 +17,7 @@ impl Budget {
         Self { used: AtomicUsize::new(0), max, freed: Notify::new() }
     }
 
-    /// Takes `bytes`, whether they fit or not: they exist already.
+    /// Adds `bytes` even if they exceed the limit, since they are already allocated.
     pub(super) fn take(&self, bytes: usize) {
         self.used.fetch_add(bytes, Ordering::Relaxed);
     }
@@ -27,12 +27,12 @@ impl Budget {
         self.freed.notify_one();
     }
 
-    /// Whether there is room beside `open` bytes that are not counted yet.
+    /// Whether there is capacity left, given `open` bytes that are not counted yet.
     pub(super) fn has_room(&self, open: usize) -> bool {
         self.used.load(Ordering::Relaxed).saturating_add(open) < self.max
     }
 
-    /// Waits until there is.
+    /// Waits until there is capacity.
     pub(super) async fn room(&self) {
         while !self.has_room(0) {
             self.freed.notified().await;

@@ -1,4 +1,4 @@
-//! What became of a batch: where its records are, or why they are nowhere.
+//! Delivery reports: the offsets of a batch, or the reason it failed.
 
 use std::fmt;
 use std::ops::Range;
@@ -11,15 +11,14 @@ use klamm_types::print_duration;
 
 use crate::error::ClientError;
 
-/// So many records whose tags follow each other.
+/// A run of consecutive tags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) first: u64,
     pub(super) count: u32,
 }
 
-/// The tags of a batch's records, in order. Callers number their records; a batch of one partition then has
-/// few runs.
+/// The caller's tags of a batch's records, in order and run-length encoded.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tags {
     runs: Vec<Run>,
@@ -43,17 +42,16 @@ impl Tags {
         self.runs.is_empty()
     }
 
-    /// One after the other.
     pub fn iter(&self) -> impl Iterator<Item = u64> + '_ {
         self.runs().flatten()
     }
 
-    /// The same as ranges of tags that follow each other.
+    /// The tags as ranges of consecutive values.
     pub fn runs(&self) -> impl DoubleEndedIterator<Item = Range<u64>> + '_ {
         self.runs.iter().map(|run| run.first..run.first + u64::from(run.count))
     }
 
-    /// The first `count` tags, and the others.
+    /// The first `count` tags, and the rest.
     pub(super) fn split(&self, count: usize) -> (Self, Self) {
         let (mut front, mut back) = (Self::default(), Self::default());
         for (index, tag) in self.iter().enumerate() {
@@ -63,77 +61,67 @@ impl Tags {
     }
 }
 
-/// The end of a batch's journey. Every record that was appended comes in exactly one of these.
+/// The outcome of one batch. Every appended record is in exactly one of these.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub topic: Arc<str>,
     pub partition: i32,
-    /// Which records.
     pub tags: Tags,
-    /// The batch as it was sent; its offsets are not assigned. Empty where it was never built.
+    /// The batch as it was sent, without assigned offsets. Empty if it was never built.
     pub batch: Bytes,
-    /// Where they are, or why not.
     pub outcome: Result<Delivered, DeliveryError>,
 }
 
-/// Where a batch is.
+/// An acknowledged batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delivered {
-    /// The offset of the first record; `None` where the broker does not tell: acks=0, or a duplicate of an
-    /// old batch.
+    /// The offset of the first record; `None` with acks=0, or for a duplicate of an old batch.
     pub base_offset: Option<i64>,
-    /// The broker's timestamp, where the topic has LogAppendTime.
+    /// The broker's timestamp, if the topic uses LogAppendTime.
     pub log_append_time_ms: Option<i64>,
 }
 
 /// Why a batch was not acknowledged.
 #[derive(Debug, Clone)]
 pub struct DeliveryError {
-    /// What happened last.
     pub cause: DeliveryCause,
-    /// Whether the records may be in the log all the same: the last answer did not come.
+    /// Whether the records may still be in the log, because an attempt had an unknown outcome.
     pub maybe_written: bool,
 }
 
-/// The last thing that happened to a batch.
+/// The final error of a batch.
 #[derive(Debug, Clone)]
 pub enum DeliveryCause {
-    /// The broker refused it.
+    /// The broker rejected it.
     Refused {
-        /// Kafka's code.
         code: ErrorCode,
-        /// The broker's words.
+        /// The broker's error message.
         message: Option<String>,
-        /// Single records that are to blame: the place in the batch, and the broker's words.
+        /// Per-record errors: the index in the batch, and the message.
         records: Vec<(usize, String)>,
     },
-    /// No answer within `delivery.timeout.ms` or `retries`; `last` is what the last attempt met.
-    GaveUp {
-        /// How long it was tried.
-        after: Duration,
-        /// The last attempt's failure.
-        last: Option<String>,
-    },
-    /// The producer cannot work at all.
+    /// `delivery.timeout.ms` or `retries` was exceeded. `last` is the error of the last attempt.
+    GaveUp { after: Duration, last: Option<String> },
+    /// A non-retriable client error.
     Client(ClientError),
-    /// The transaction is taken back, because of another record or of who began it.
+    /// The transaction was aborted, by the caller or because another record failed.
     TransactionAborted,
-    /// The broker's disk is full; these are its words.
+    /// The broker's disk is full; this is its message.
     DiskFull(String),
-    /// Its partition takes no records, and is not waited for any longer.
+    /// The partition is unavailable, and the producer stopped waiting for it.
     Unavailable(ClientError),
     /// The broker closes the connection on a request of this size.
     RequestTooLarge {
         size: usize,
-        /// Its `socket.request.max.bytes`, where it tells.
+        /// The broker's `socket.request.max.bytes`, if known.
         limit: Option<usize>,
     },
-    /// Another batch has met a fatal error: see [`super::Producer::halt_on_fatal_error`].
+    /// Another batch had a fatal error; see [`super::Producer::halt_on_fatal_error`].
     Halted,
 }
 
 impl DeliveryError {
-    /// The code, where a broker answered with one.
+    /// The Kafka error code, if there is one.
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match &self.cause {

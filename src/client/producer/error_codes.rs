@@ -1,13 +1,12 @@
-//! What the code of a broker's answer means for a batch and for where its partition leads.
+//! Classifies the error codes of Produce responses.
 
 use klamm_protocol::ErrorCode;
 
 use super::queue::Outcome;
 
-/// What klamm's brokers say when they refuse a batch for lack of room, before writing any of it.
+/// Part of the message with which a klamm broker rejects a batch, before writing any of it, because the disk is full.
 pub(super) const DISK_FULL: &str = "disk is full";
 
-/// What an answer's code means for the batch.
 pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
     let why = || format!("{} ({})", message.unwrap_or(code.message()), code.name());
     match code {
@@ -26,8 +25,8 @@ pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
     }
 }
 
-/// Whether a broker says that its disk is full. Kafka has one code for all failures of a disk, so only the words tell:
-/// klamm's own, or the system's.
+/// Whether the broker's disk is full. KAFKA_STORAGE_ERROR covers all disk failures, so this checks the message for
+/// klamm's text or the operating system's.
 pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
     code == ErrorCode::KafkaStorageError
         && [DISK_FULL, "no space left", "quota exceeded"]
@@ -35,7 +34,7 @@ pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
             .any(|words| message.to_lowercase().contains(words))
 }
 
-/// Whether somebody else has to be asked, who is to be found first.
+/// Whether the partition's leader must be looked up again.
 pub(super) fn is_stale_metadata(code: ErrorCode) -> bool {
     matches!(
         code,

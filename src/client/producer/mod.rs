@@ -1,10 +1,10 @@
-//! Records to topics: appended without waiting, batched by partition, delivered in order and once, and each
-//! reported.
+//! The producer: batches records by partition, delivers them in order and without duplicates, and reports the outcome
+//! of each.
 //!
-//! [`Producer`] is the caller's side: it is owned by one thread, never blocks and takes no lock a record.
-//! Batches go to the sender's task; what became of them comes back as [`Delivery`]s. Backpressure is the
-//! caller's to ask for: [`Producer::has_room`], [`Producer::room`]. There is no timer on this side either:
-//! whoever appends knows when its input pauses, and says so with [`Producer::send_open`].
+//! [`Producer`] is owned by one thread; appending never blocks and takes no lock per record. Batches go to the sender
+//! task, and their outcomes come back as [`Delivery`]s. The caller applies backpressure with [`Producer::has_room`] and
+//! [`Producer::room`]. There is no linger timer: the caller knows when its input is idle, and calls
+//! [`Producer::send_open`].
 
 mod budget;
 mod delivery;
@@ -38,7 +38,7 @@ use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 use crate::partitioner::PartitionChooser;
 
-/// A producer. Dropping it forgets what was not flushed.
+/// A producer. Dropping it discards records that were not flushed.
 pub struct Producer {
     cluster: Cluster,
     options: ProducerOptions,
@@ -51,9 +51,9 @@ pub struct Producer {
     queues: usize,
     /// Bytes in batches that are still being filled.
     open_bytes: usize,
-    /// Records handed over so far: ids of batches.
+    /// The number of records passed to the sender, used to generate batch ids.
     records: u64,
-    /// The largest batch of one record that is sent.
+    /// The maximum size of a single-record batch.
     record_bytes_max: usize,
     transactions: Option<Transactions>,
 }
@@ -64,7 +64,7 @@ pub struct TopicHandle(usize);
 
 struct Topic {
     metadata: Arc<TopicMetadata>,
-    /// What the sender has heard since: partitions may have been added.
+    /// The sender's latest metadata, which may have more partitions.
     newest: watch::Receiver<Arc<TopicMetadata>>,
     /// The queue of each partition.
     queues: Vec<usize>,
@@ -78,10 +78,10 @@ struct OpenBatch {
     created_at: Duration,
 }
 
-/// A record to be appended; its headers come apart.
+/// A record to append. Its headers are passed separately.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NewRecord<'a> {
-    /// Where it must go; `None` lets the partitioner choose.
+    /// `None` lets the partitioner choose.
     pub partition: Option<i32>,
     /// Milliseconds since the epoch.
     pub timestamp_ms: i64,
@@ -89,26 +89,13 @@ pub struct NewRecord<'a> {
     pub value: Option<&'a [u8]>,
 }
 
-/// Why a record was not taken. Nothing of it is kept.
+/// Why a record was not appended.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AppendError {
-    /// Larger than any request may be.
     #[error("the record is too large: {size} bytes, and the limit is {max} (max.request.size)")]
-    TooLarge {
-        /// What it would take.
-        size: usize,
-        /// What is allowed.
-        max: usize,
-    },
-    /// The topic has fewer partitions.
+    TooLarge { size: usize, max: usize },
     #[error("topic {topic} has no partition {partition}: it has {count}")]
-    NoSuchPartition {
-        topic: String,
-        /// The partition asked for.
-        partition: i32,
-        /// How many there are.
-        count: usize,
-    },
+    NoSuchPartition { topic: String, partition: i32, count: usize },
 }
 
 impl Producer {
@@ -123,7 +110,7 @@ impl Producer {
         let rules = Rules {
             is_idempotent: options.is_idempotent(),
             is_transactional: options.transactional_id.is_some(),
-            // Without sequences a batch could overtake one that is sent again.
+            // Without sequence numbers, a batch could overtake one that is being retried.
             window: if is_repeating && !options.is_idempotent() { 1 } else { options.in_flight_max },
             retries: options.retries,
             backoff: cluster.options().backoff,
@@ -158,29 +145,28 @@ impl Producer {
         Ok((producer, delivered))
     }
 
-    /// From now on a full disk is not waited out, and the first [fatal](DeliveryError::is_fatal) error ends every batch that
-    /// waits or is appended later, as [`DeliveryCause::Halted`].
+    /// Makes a full disk fail instead of being retried, and makes the first [fatal](DeliveryError::is_fatal) error fail
+    /// all waiting and later batches with [`DeliveryCause::Halted`].
     pub fn halt_on_fatal_error(&mut self) {
         self.send_event(Event::HaltOnFatalError);
     }
 
-    /// From now on `report` is told why records wait for a partition without a leader, once for each such wait.
+    /// Calls `report` once each time records have to wait for a leaderless partition.
     pub fn report_waits(&mut self, report: fn(&ClientError)) {
         self.send_event(Event::ReportWaits(report));
     }
 
-    /// From now on a record above `max.request.size` is sent in a request of its own, for the broker to judge.
+    /// Sends records larger than `max.request.size` in their own requests, leaving the limit to the broker.
     pub fn send_any_size(&mut self) {
         self.record_bytes_max = i32::MAX as usize;
     }
 
-    /// A topic that was opened before.
     #[must_use]
     pub fn opened(&self, name: &str) -> Option<TopicHandle> {
         self.by_name.get(name).copied()
     }
 
-    /// Makes a topic ready to be appended to; it is created where it is missing and may be.
+    /// Loads a topic's metadata for appending, and auto-creates the topic if that is allowed.
     pub async fn open_topic(&mut self, name: &str) -> Result<TopicHandle, ClientError> {
         if let Some(handle) = self.opened(name) {
             return Ok(handle);
@@ -202,7 +188,7 @@ impl Producer {
         Ok(handle)
     }
 
-    /// Takes up what the sender has heard of a topic, partitions that were added among it.
+    /// Applies the sender's latest metadata, including added partitions.
     fn catch_up(&mut self, handle: TopicHandle) {
         let topic = &mut self.topics[handle.0];
         if !topic.newest.has_changed().unwrap_or(false) {
@@ -211,7 +197,7 @@ impl Producer {
         let metadata = Arc::clone(&topic.newest.borrow_and_update());
         topic.metadata = Arc::clone(&metadata);
         let count = metadata.partitions.len();
-        // Of a topic that was made anew with fewer, the others fail when they are sent.
+        // If the topic was recreated with fewer partitions, batches for the others fail when sent.
         if count <= topic.queues.len() {
             return;
         }
@@ -222,23 +208,20 @@ impl Producer {
         self.send_event(Event::PartitionsAdded { topic: handle.0, metadata });
     }
 
-    /// How many partitions an opened topic has.
     #[must_use]
     pub fn partition_count(&self, topic: TopicHandle) -> usize {
         self.topics[topic.0].open.len()
     }
 
-    /// The most replicas that a partition of an opened topic has.
+    /// The largest replica count of the topic's partitions.
     #[must_use]
     pub fn replication_factor(&self, topic: TopicHandle) -> usize {
         let partitions = &self.topics[topic.0].metadata.partitions;
         partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
     }
 
-    /// Appends a record to the batch of its partition. `tag` comes back in the [`Delivery`].
-    ///
-    /// # Errors
-    /// [`AppendError`]; the record is then not taken, and nothing else is harmed.
+    /// Appends a record to its partition's batch. `tag` is returned in the [`Delivery`]. An error affects only this
+    /// record.
     pub fn append(
         &mut self,
         topic: TopicHandle,
@@ -261,7 +244,7 @@ impl Producer {
             self.seal(topic, partition);
             self.catch_up(topic);
             if record.partition.is_none() && self.topics[topic.0].chooser.is_sticky(record.key) {
-                // The record goes to the next partition, whose batch keyed records may have filled.
+                // The record moves to the next sticky partition, whose batch keyed records may have filled.
                 self.topics[topic.0].batch_is_full();
                 partition = self.topics[topic.0].choose(&record)?;
                 if self.is_full(topic, partition, size) {
@@ -282,25 +265,24 @@ impl Producer {
         Ok(())
     }
 
-    /// Hands over every batch that was begun: the input pauses.
+    /// Sends all open batches. Call it when the input is idle.
     pub fn send_open(&mut self) {
         self.send_begun_before(Duration::MAX);
     }
 
-    /// Hands over the batches that have been open for `linger.ms`: to be called now and then while the input
-    /// does not pause.
+    /// Sends the batches that have been open for `linger.ms`. Call it regularly while the input is busy.
     pub fn send_lingering(&mut self) {
         let now = self.cluster.clock().elapsed();
         self.send_begun_before(now.saturating_sub(self.options.linger));
     }
 
-    /// Whether `buffer.memory` leaves room. Where it does not, [`Producer::room`] waits for it.
+    /// Whether `buffer.memory` has capacity left.
     #[must_use]
     pub fn has_room(&self) -> bool {
         self.budget.has_room(self.open_bytes)
     }
 
-    /// Hands over what was begun, and waits until deliveries have made room.
+    /// If `buffer.memory` is exhausted, sends all open batches and waits for capacity.
     pub async fn room(&mut self) {
         if !self.has_room() {
             self.send_open();
@@ -308,13 +290,13 @@ impl Producer {
         }
     }
 
-    /// Hands over what was begun, and waits until everything has come to its end.
+    /// Sends all open batches, and waits until every batch has been reported.
     pub async fn flush(&mut self) {
         self.send_open();
         self.flushed().await;
     }
 
-    /// Waits until nothing is on its way.
+    /// Waits until nothing is queued or in flight.
     async fn flushed(&mut self) -> FlushResult {
         let (done, is_done) = oneshot::channel();
         self.send_event(Event::Flush(done));
@@ -341,7 +323,7 @@ impl Producer {
         }
     }
 
-    /// Hands a batch to the sender.
+    /// Closes a batch and passes it to the sender.
     fn seal(&mut self, topic: TopicHandle, partition: usize) {
         let topic = &mut self.topics[topic.0];
         let Some(open) = topic.open[partition].take() else { return };
@@ -369,20 +351,20 @@ impl Producer {
         self.send_event(Event::Sealed { queue, batch });
     }
 
-    /// The sender ends after its producer, never before.
+    /// The send cannot fail, because the sender outlives its producer.
     fn send_event(&self, event: Event) {
         let _ = self.events.send(event);
     }
 }
 
-/// A header is written like a record's key and value: two lengths of at least one byte, and the bytes.
+/// A header is encoded like a record's key and value: two lengths of at least one byte each, and the bytes.
 fn header_size(header: &HeaderRef<'_>) -> usize {
     let size = BatchBuilder::record_size_max;
     size(Some(header.key), header.value) - size(None, None) + 2
 }
 
 impl Topic {
-    /// The place of the record's partition.
+    /// The index of the record's partition.
     fn choose(&mut self, record: &NewRecord<'_>) -> Result<usize, AppendError> {
         let count = self.open.len();
         match record.partition {

@@ -1,8 +1,7 @@
-//! Buffers that come back when the last view of them is gone.
+//! A pool of batch buffers and builders.
 //!
-//! A batch's bytes are shared between the queue that may have to send them again and the socket that is
-//! writing them. The buffer is reused only after both have let go: `Bytes` counts the views, so a buffer can
-//! never change under a socket.
+//! A batch's bytes are shared by the queue, which may retry them, and the socket that is writing them. A buffer returns
+//! to the pool only when its last `Bytes` reference is dropped, so it never changes during a write.
 
 use std::sync::Arc;
 
@@ -10,38 +9,34 @@ use bytes::Bytes;
 use klamm_record::{BatchBuilder, Compression};
 use parking_lot::Mutex;
 
-/// The most buffers that are kept.
+/// The maximum number of pooled buffers.
 const KEPT_MAX: usize = 64;
-/// A buffer that has grown beyond this is given back to the system.
+/// A larger buffer is freed instead of pooled.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
-/// A shelf of empty buffers.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Pool {
     buffers: Arc<Mutex<Vec<Vec<u8>>>>,
-    /// Builders are all of one producer, so all of one codec.
+    /// All builders belong to one producer, so they have the same codec.
     #[allow(clippy::vec_box, reason = "builders are moved between threads in their boxes")]
     builders: Arc<Mutex<Vec<Box<BatchBuilder>>>>,
 }
 
 impl Pool {
-    /// An empty buffer, used before if there is one.
     pub(super) fn take(&self) -> Vec<u8> {
         self.buffers.lock().pop().unwrap_or_default()
     }
 
-    /// `buffer` as shared bytes; it comes back when the last view is dropped.
+    /// Wraps `buffer` so that it returns to the pool when the last reference is dropped.
     pub(super) fn share(&self, buffer: Vec<u8>) -> Bytes {
         Bytes::from_owner(Pooled { buffer, pool: self.clone() })
     }
 
-    /// An empty builder, used before if there is one.
     pub(super) fn builder(&self, compression: Compression) -> Box<BatchBuilder> {
         let used = self.builders.lock().pop();
         used.unwrap_or_else(|| Box::new(BatchBuilder::new(compression)))
     }
 
-    /// Takes a builder back that has built its batch.
     pub(super) fn put_builder(&self, builder: Box<BatchBuilder>) {
         let mut builders = self.builders.lock();
         if builders.len() < KEPT_MAX {

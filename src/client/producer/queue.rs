@@ -1,20 +1,20 @@
-//! The batches of one partition on their way, and the rules that keep them in order and single.
+//! The queue of one partition's batches, and the rules that prevent reordering and duplicates.
 //!
 //! ```text
-//! waiting:    not sent, or to be sent again        \ together in the order of the records,
-//! in flight:  sent; unanswered, or answered badly  / in flight before waiting
+//! waiting:    not sent yet, or to be retried       \ together in record order,
+//! in flight:  sent; awaiting a response, or failed / in flight before waiting
 //! ```
-//! - A batch gets its sequence when it is first sent and keeps it for every attempt, so that a broker that
-//!   has it already says so instead of appending it twice.
-//! - When an attempt fails nothing more is sent until every batch in flight is answered; then all that failed
-//!   go back to the front, in order.
-//! - Until a producer id's first batch is acknowledged only one is in flight: a broker that does not know a
-//!   producer takes any sequence, so a second batch could overtake the first.
-//! - A batch that is sent again flies alone. It may be in the log already, and a broker remembers a producer's
-//!   last five batches: new ones behind it would push it out, and it would no longer be known.
-//! - A batch gets a new identity only when it is certain that no attempt was appended: the broker answered
-//!   that the sequence at the front is not the next one.
-//! - Without idempotence, and where attempts are repeated, one batch is in flight.
+//! - A batch gets its sequence number when it is first sent and keeps it for every retry, so that the broker can detect
+//!   a duplicate.
+//! - After a failed attempt, nothing is sent until all in-flight batches have a response. The failed ones then return
+//!   to the front, in order.
+//! - Until the first batch of a producer id is acknowledged, only one is in flight. A broker accepts any sequence from
+//!   an unknown producer, so a second batch could overtake the first.
+//! - A retried batch is the only one in flight. It may already be in the log, and a broker remembers only a producer's
+//!   last five batches, so newer ones could evict it from duplicate detection.
+//! - A batch gets a new producer id only if it is certain that no attempt was appended: the broker reported the
+//!   sequence of the first batch as out of order.
+//! - With retries but without idempotence, only one batch is in flight.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -30,41 +30,39 @@ use super::delivery::Tags;
 use super::pool::Pool;
 use crate::options::Backoff;
 
-/// Who the broker takes us for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ProducerIdAndEpoch {
     pub(super) id: ProducerId,
     pub(super) epoch: ProducerEpoch,
 }
 
-/// The rules of one producer, the same for all its queues.
+/// Settings common to all queues of a producer.
 #[derive(Debug, Clone)]
 pub(super) struct Rules {
     pub(super) is_idempotent: bool,
     pub(super) is_transactional: bool,
-    /// Batches of one partition in flight.
+    /// The maximum number of in-flight batches for one partition.
     pub(super) window: usize,
     pub(super) retries: u32,
     pub(super) backoff: Backoff,
     pub(super) compression: Compression,
 }
 
-/// Records on their way.
 #[derive(Debug)]
 pub(super) struct Batch {
-    /// Grows within a producer.
+    /// Increases within a producer.
     pub(super) id: u64,
     pub(super) content: Content,
     pub(super) tags: Tags,
     pub(super) records: i32,
-    /// What it weighs in `buffer.memory`.
+    /// The bytes charged to `buffer.memory`.
     pub(super) weight: usize,
     pub(super) created_at: Duration,
     pub(super) sequence: Option<i32>,
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
-    /// It is a part of a batch that may have been appended. The broker would not recognise it as a duplicate.
+    /// Split from a batch that may have been appended. The broker would not recognize it as a duplicate.
     pub(super) is_split_from_uncertain: bool,
     /// How many attempts ended with a closed connection.
     pub(super) disconnects: u32,
@@ -78,7 +76,7 @@ pub(super) enum Content {
 }
 
 impl Batch {
-    /// The bytes as last sent; empty where they were never built.
+    /// The bytes as last sent; empty if the batch was never built.
     pub(super) fn bytes(&self) -> Bytes {
         match &self.content {
             Content::Built(bytes) => bytes.clone(),
@@ -87,25 +85,25 @@ impl Batch {
     }
 }
 
-/// What came of one attempt.
+/// The result of one attempt.
 #[derive(Debug)]
 pub(super) enum Outcome {
     /// It is in the log.
     Written,
-    /// Not now; `maybe_written` where the append may have happened.
+    /// A retriable error.
     Retry { maybe_written: bool, why: String },
-    /// The broker expects another sequence, or does not know the producer.
+    /// The broker expects a different sequence number, or does not know the producer.
     WrongSequence { why: String },
-    /// Larger than the broker takes.
+    /// The batch exceeds the broker's size limit.
     TooLarge,
-    /// Never.
+    /// A non-retriable error.
     Refused,
 }
 
-/// What the sender is to do about an answer.
+/// What became of a batch after a response.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// The batch's journey is over.
+    /// It succeeded or failed permanently, and must be reported.
     Completed(Batch),
     /// It stays in the queue.
     Kept,
@@ -130,10 +128,10 @@ pub(super) struct Queue {
     waiting: VecDeque<Batch>,
     in_flight: VecDeque<InFlightBatch>,
     identity: Option<ProducerIdAndEpoch>,
-    /// The identity turned out to be of no use.
+    /// The queue has no valid producer id.
     needs_producer_id: bool,
     next_sequence: i32,
-    /// The broker has acknowledged a batch of this identity.
+    /// The broker has acknowledged a batch with this producer id and epoch.
     is_established: bool,
     is_recovering: bool,
     failures: u32,
@@ -168,7 +166,7 @@ impl Queue {
         rules.is_idempotent && self.needs_producer_id && self.in_flight.is_empty()
     }
 
-    /// Starts a new life: everything that waits is numbered from 0 again.
+    /// Switches to a new producer id or epoch. Waiting batches are renumbered from 0.
     pub(super) fn set_producer_id(&mut self, identity: ProducerIdAndEpoch) {
         assert!(self.in_flight.is_empty(), "the producer id must not change while batches are in flight");
         self.identity = Some(identity);
@@ -180,17 +178,17 @@ impl Queue {
         }
     }
 
-    /// A transaction begins: with another identity than the last one's, sequences begin anew.
+    /// At the start of a transaction, restarts the sequence numbers if the producer id or epoch has changed.
     pub(super) fn expect_producer_id(&mut self, newest: ProducerIdAndEpoch) {
         self.needs_producer_id |= self.identity != Some(newest);
     }
 
-    /// Whether nothing in flight was sent before this batch.
+    /// Whether this is the oldest in-flight batch.
     pub(super) fn is_first(&self, id: u64) -> bool {
         self.in_flight.front().is_some_and(|in_flight_batch| in_flight_batch.batch.id == id)
     }
 
-    /// When something can be sent, seen from this queue alone; `None` while it cannot say.
+    /// When the next batch may be sent; `None` if the queue is empty or blocked.
     pub(super) fn send_at(&self, rules: &Rules) -> Option<Duration> {
         let window = if self.is_repeating() || (rules.is_idempotent && !self.is_established) {
             1
@@ -209,7 +207,6 @@ impl Queue {
             || self.in_flight.iter().any(|in_flight_batch| in_flight_batch.batch.attempts > 1)
     }
 
-    /// What the next batch weighs.
     pub(super) fn next_weight(&self) -> usize {
         self.waiting.front().map_or(0, |batch| batch.weight)
     }
@@ -219,7 +216,6 @@ impl Queue {
         self.waiting.front().map_or(0, |batch| batch.disconnects)
     }
 
-    /// A batch whose attempt is not settled yet.
     pub(super) fn in_flight_batch(&mut self, id: u64) -> Option<&mut Batch> {
         self.in_flight
             .iter_mut()
@@ -227,7 +223,7 @@ impl Queue {
             .find(|batch| batch.id == id)
     }
 
-    /// Builds the next batch and puts it in flight; its id and bytes are to be sent.
+    /// Builds the next batch and marks it as in flight. Returns its id and bytes.
     pub(super) fn send_next(
         &mut self,
         rules: &Rules,
@@ -262,7 +258,7 @@ impl Queue {
         Ok((id, bytes))
     }
 
-    /// Takes the answer to one attempt.
+    /// Handles the result of one attempt.
     pub(super) fn on_response(&mut self, id: u64, outcome: Outcome, rules: &Rules, now: Duration) -> Verdict {
         let Some(index) = self.in_flight.iter().position(|in_flight_batch| in_flight_batch.batch.id == id)
         else {
@@ -288,7 +284,7 @@ impl Queue {
                     self.fail(index, State::Failed)
                 }
             }
-            // The whole may be in the log: under a new identity its records would be there twice.
+            // The original batch may be in the log, so a new producer id could duplicate its records.
             Outcome::WrongSequence { why }
                 if index == 0 && self.in_flight[0].batch.is_split_from_uncertain =>
             {
@@ -296,8 +292,8 @@ impl Queue {
                 self.complete(index)
             }
             Outcome::WrongSequence { why } => {
-                // Behind a batch that failed this is to be expected; at the front the numbers are wrong, and
-                // the broker has said that this batch is not in the log.
+                // This is expected after a failed batch. For the first batch it means that the sequence numbers are
+                // wrong, and confirms that the batch is not in the log.
                 let batch = &mut self.in_flight[index].batch;
                 batch.attempts -= u32::from(index > 0);
                 batch.last_failure = Some(why);
@@ -317,7 +313,7 @@ impl Queue {
         verdict
     }
 
-    /// Gives up what has waited for `timeout`: from the front, so that nothing overtakes.
+    /// Removes the first batch if it has timed out. Only the first can expire, which preserves order.
     pub(super) fn expire(&mut self, now: Duration, timeout: Duration) -> Option<Batch> {
         let front = self.waiting.front()?;
         if front.created_at + timeout > now || !self.in_flight.is_empty() {
@@ -330,12 +326,11 @@ impl Queue {
         Some(batch)
     }
 
-    /// When the next batch expires.
     pub(super) fn expires_at(&self, timeout: Duration) -> Option<Duration> {
         self.waiting.front().filter(|_| self.in_flight.is_empty()).map(|batch| batch.created_at + timeout)
     }
 
-    /// Everything that waits: the producer cannot work.
+    /// Removes all waiting batches, so that they can be failed.
     pub(super) fn take_all_waiting(&mut self) -> impl Iterator<Item = Batch> + '_ {
         self.waiting.drain(..)
     }
@@ -355,8 +350,8 @@ impl Queue {
         verdict
     }
 
-    /// A sequence that was not used and after which none was given is given again. Otherwise the broker will
-    /// call what follows out of order, and it gets a new identity.
+    /// Reuses the sequence number of an unwritten batch, if no later batch has one. Otherwise the broker rejects the
+    /// next batch as out of order, and it gets a new producer id.
     fn reclaim_sequence(&mut self, batch: &Batch) {
         let Some(sequence) = batch.sequence else { return };
         let numbered_behind =
@@ -373,7 +368,7 @@ impl Queue {
         Verdict::Kept
     }
 
-    /// Once everything in flight is answered, what failed goes back to the front.
+    /// Once all in-flight batches have a response, moves the failed ones back to the front.
     fn requeue_failed(&mut self, rules: &Rules, now: Duration) {
         let is_pending = |in_flight_batch: &InFlightBatch| in_flight_batch.state == State::NoResponse;
         if !self.is_recovering || self.in_flight.iter().any(is_pending) {
@@ -395,8 +390,8 @@ impl Queue {
     }
 }
 
-/// The bytes of an attempt. A batch that was built and has lost its number is stamped anew, in a copy: the
-/// old bytes may still be on their way into a socket.
+/// The bytes for an attempt. A built batch that was renumbered is restamped in a copy, because a socket may still be
+/// writing the old bytes.
 fn build(
     batch: &mut Batch,
     producer: ProducerState,
@@ -418,7 +413,7 @@ fn build(
     }
 }
 
-/// Two halves with the same records, sequences and tags; the batch itself where it cannot be read.
+/// Splits a batch in two, preserving sequence numbers and tags. Returns the batch itself if it cannot be decoded.
 fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
     let first_count = batch.records / 2;
     let halves = halve(&batch.bytes(), first_count, batch.sequence, compression);
@@ -446,7 +441,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
             second,
             batch.records - first_count,
             second_tags,
-            // Ids are given in steps that leave room for the parts.
+            // Batch ids advance by the record count, which leaves room for the halves.
             batch.id + first_count as u64,
             second_sequence,
             batch.weight - first_weight,
@@ -468,7 +463,7 @@ fn halve(
         is_transactional: whole.header.is_transactional(),
     };
     let mut scratch = Scratch::new();
-    // Our own batch: it inflates to what we put in.
+    // We built this batch, so it needs no decompression limit.
     let limits = InflateLimits { floor_bytes: u64::MAX, ratio: 1 };
     let mut records = whole.records(&limits, &mut scratch)?;
     let second_sequence = sequence.map(|sequence| advance_sequence(sequence, first_count));

@@ -1,5 +1,5 @@
-//! A producer against a model broker that checks sequences as Kafka does and fails in every way a broker or a
-//! network can: what was acknowledged is in the log once and in order, and every record is reported once.
+//! A producer against a model broker that checks sequence numbers as Kafka does and injects broker and network faults.
+//! Acknowledged records must be in the log once and in order, and every record must be reported once.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use crate::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
-/// One partition's log and what it knows of producers.
+/// One partition's log and producer state.
 #[derive(Default)]
 struct Log {
     /// The tags, which the records carry as values, in order.
@@ -83,11 +83,11 @@ impl Dice {
 struct Model {
     logs: BTreeMap<i32, Log>,
     dice: Dice,
-    /// Of a thousand produce requests, so many meet a fault.
+    /// Faults per thousand Produce requests.
     faults: u64,
     next_producer: i64,
     largest_batch: usize,
-    /// What it says its `socket.request.max.bytes` is.
+    /// The `socket.request.max.bytes` that it reports.
     largest_request: usize,
     acks: Vec<i16>,
 }
@@ -171,7 +171,7 @@ impl Model {
                 };
                 let log = self.logs.get_mut(&partition.index).unwrap();
                 let (code, base_offset) = code.map_or_else(|| log.append(bytes), |code| (code, -1));
-                // Appended, and the answer says that it took too long.
+                // The batch is appended, but the response is a timeout.
                 let code =
                     if fault == 4 && code == ErrorCode::None { ErrorCode::RequestTimedOut } else { code };
                 answers.push(PartitionProduceResponse {
@@ -206,8 +206,7 @@ fn options() -> ProducerOptions {
     ProducerOptions { batch_bytes: 400, ..Default::default() }
 }
 
-/// Appends `count` records, each with its tag as value, spread over partitions by key; returns what was
-/// reported, by tag.
+/// Appends `count` records, each with its tag as value, partitioned by key. Returns the delivery reports by tag.
 async fn produce(
     model: &Arc<Mutex<Model>>,
     options: ProducerOptions,
@@ -271,7 +270,7 @@ async fn batches_of_a_partition_are_reported_in_the_order_of_their_offsets() {
     assert_eq!(due, 3_000);
 }
 
-/// Jepsen's rules for one producer: nothing lost, doubled, reordered, or read although it failed.
+/// Jepsen's checks for one producer: no record is lost, duplicated, reordered, or present although it failed.
 fn check(
     seed: u64,
     model: &Model,
@@ -460,7 +459,7 @@ async fn partitions_that_are_added_while_it_runs_are_written_to() {
     }
     model.lock().logs.insert(3, Log::default());
     let deadline = std::time::Instant::now() + Duration::from_secs(60);
-    // One that is asked for by its number is found as soon as it is heard of.
+    // An explicitly requested partition is accepted as soon as the metadata has it.
     while send(&mut producer, Some(3)).await.is_err() {
         assert!(std::time::Instant::now() < deadline, "partition 3 stays unknown");
     }

@@ -1,7 +1,7 @@
-//! What one answer has locked of one partition.
+//! The records of one partition that a ShareFetch response acquired.
 //!
-//! The batches may hold records that others have, and need not follow each other. A locked offset may have no record:
-//! compaction has removed it, or it is the marker of a transaction.
+//! The batches may include records acquired by other members, and need not be contiguous. An acquired offset may have
+//! no record, if it was compacted away or is a transaction marker.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,19 +12,19 @@ use klamm_record::{BatchError, BatchHeader, RecordRef, batches};
 use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use crate::{Fetched, Reading};
 
-/// Batches, and the offsets in them that are locked for this member.
+/// Batches, and the offsets in them that this member has acquired.
 #[derive(Debug)]
 pub struct Acquired {
     pub fetched: Fetched,
-    /// In the order of offsets, each with its delivery count.
+    /// Sorted by offset, each with its delivery count.
     pub spans: Vec<(OffsetRange, i16)>,
 }
 
-/// Takes a record with its own span and its delivery count.
+/// A callback for a record, its offset and its delivery count.
 pub(super) type Each<'a> = &'a mut dyn FnMut(&BatchHeader, &RecordRef<'_>, OffsetRange, i16);
 
 impl Acquired {
-    /// `None` where nothing is locked.
+    /// `None` if nothing was acquired.
     pub(super) fn new(topic: Arc<str>, partition: PartitionId, answer: &PartitionData) -> Option<Self> {
         let sound = answer.acquired_records.iter().filter(|one| one.first_offset <= one.last_offset);
         let mut spans: Vec<_> = sound
@@ -50,13 +50,13 @@ impl Acquired {
             log_start: -1,
             last_stable: -1,
             high_watermark: -1,
-            // The leader locks no aborted record for a group that reads committed ones.
+            // The leader does not acquire aborted records for a `read_committed` group.
             aborted: Vec::new(),
         };
         Some(Self { fetched, spans })
     }
 
-    /// Lends the locked records to `each`; returns what is to be said of the offsets that have none.
+    /// Calls `each` with every acquired record. Returns the acknowledgements for offsets without a record.
     pub(super) fn read(
         &self,
         reading: &mut Reading,
@@ -80,13 +80,13 @@ impl Acquired {
         })?;
         missing.extend(unread.map(|(span, _)| span));
         missing.retain(|span| span.first <= span.last);
-        // Behind the last whole batch nothing shows that an offset has no record.
+        // After the last complete batch, a missing record is not proof of a gap.
         let verdict =
             |span: OffsetRange| (span, if span.last < end { Acknowledge::Gap } else { Acknowledge::Release });
         Ok(missing.into_iter().map(verdict).collect())
     }
 
-    /// The batches without a cut one at their end, checked, and the offset behind them.
+    /// The complete batches with verified CRCs, and the offset after them.
     fn whole_batches(&self) -> Result<(Fetched, i64), (i64, BatchError)> {
         let (mut size, mut end) = (0, self.fetched.from);
         for batch in batches(&self.fetched.batches) {

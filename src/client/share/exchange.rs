@@ -1,5 +1,5 @@
-//! One request of a share session and its answer: ShareFetch where records are wanted, else ShareAcknowledge; versions
-//! 1 and 2.
+//! One request and response of a share session: ShareFetch if records are wanted, otherwise ShareAcknowledge. Supports
+//! versions 1 and 2.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,26 +13,26 @@ use klamm_types::BrokerId;
 use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use crate::{BrokerError, ClientError, Cluster, Lane};
 
-/// The first version that renews locks and limits records exactly.
+/// The first version with lock renewal and exact record limits.
 const RENEWS_FROM: i16 = 2;
 /// The epochs that open and close a session.
 pub(super) const OPEN: i32 = 0;
 pub(super) const CLOSE: i32 = -1;
 
-/// What a leader is told and asked.
+/// A request to one leader.
 pub(super) struct Exchange {
     pub(super) leader: BrokerId,
     pub(super) group: Str,
     pub(super) member: Str,
     pub(super) epoch: i32,
-    /// In the order of partitions and offsets. With a fetch: no renewals, and only of its partitions.
+    /// Sorted by partition and offset. With a fetch, they contain no renewals and only the fetched partitions.
     pub(super) acknowledgements: Vec<(OffsetRange, Acknowledge)>,
     pub(super) fetch: Option<Fetch>,
-    /// With [`CLOSE`]: the records that are still locked are to use up no delivery.
+    /// With [`CLOSE`], release the remaining records without counting their delivery.
     pub(super) is_uncounted: bool,
 }
 
-/// The records that are asked for.
+/// The fetch part of a request.
 pub(super) struct Fetch {
     pub(super) partitions: BTreeSet<PartitionId>,
     pub(super) forgotten: Vec<PartitionId>,
@@ -42,17 +42,17 @@ pub(super) struct Fetch {
     pub(super) wait: Duration,
 }
 
-/// Either answer, in the form of ShareFetch's.
+/// Either response, in the form of ShareFetch's.
 pub(super) struct Response {
-    /// How long locks last; `None` where the leader renews none.
+    /// The acquisition lock timeout; `None` if the leader cannot renew locks.
     pub(super) lock: Option<Duration>,
     pub(super) partitions: BTreeMap<PartitionId, PartitionData>,
-    /// The leader has done as [`Exchange::is_uncounted`] asks.
+    /// Whether the leader honored [`Exchange::is_uncounted`].
     pub(super) is_uncounted: bool,
 }
 
 impl Exchange {
-    /// Asks the leader. An error is the whole session's.
+    /// Sends the request. An error applies to the whole session.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
         let connection = cluster.connection(self.leader, Lane::Fetch).await?;
         let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);

@@ -1,4 +1,4 @@
-//! The records that a member has acquired, and what it owes their leaders: a verdict, or until then renewals.
+//! Tracks a member's acquisition locks, and the acknowledgements and renewals that are due for them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use klamm_types::{BrokerId, Uuid};
 /// A topic's id and a partition's number.
 pub type PartitionId = (Uuid, i32);
 
-/// Offsets of one partition, `last` included.
+/// An inclusive range of offsets in one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OffsetRange {
     pub partition: PartitionId,
@@ -16,17 +16,17 @@ pub struct OffsetRange {
     pub last: i64,
 }
 
-/// What a member says of a record, with Kafka's numbers.
+/// The acknowledge types of the share protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acknowledge {
     /// The offset has no record.
     Gap = 0,
     Accept = 1,
-    /// The record is to be delivered again.
+    /// Redeliver the record.
     Release = 2,
-    /// The record is not to be delivered again: a dead letter.
+    /// Do not redeliver the record; it goes to the dead-letter topic, if any.
     Reject = 3,
-    /// The member is still at work on it. The consumer says this by itself.
+    /// Extend the lock. The consumer sends this automatically.
     Renew = 4,
 }
 
@@ -34,11 +34,11 @@ pub enum Acknowledge {
 struct Lock {
     last: i64,
     leader: BrokerId,
-    /// [`Acknowledge::Renew`] until there is a verdict.
+    /// [`Acknowledge::Renew`] until the caller acknowledges the records.
     pending_ack: Acknowledge,
-    /// From when on the leader is to hear it.
+    /// When `pending_ack` should be sent.
     due: Duration,
-    /// It was in a request that the leader refused, perhaps for the sake of another lock.
+    /// It was in a rejected request, possibly because of another lock.
     is_suspect: bool,
 }
 
@@ -46,8 +46,8 @@ struct Lock {
 #[derive(Debug, Default)]
 pub(super) struct Locks(BTreeMap<(PartitionId, i64), Lock>);
 
-/// Accepts and rejects that no leader has confirmed, by partition and first offset, with the last one. Where such a record comes
-/// again, its verdict is repeated instead of its work.
+/// Accepts and rejects that no leader has confirmed, keyed by partition and first offset, with the last offset. If such
+/// a record is redelivered, its acknowledgement is repeated instead of processing it again.
 #[derive(Debug, Default)]
 pub(super) struct Unconfirmed(BTreeMap<(PartitionId, i64), (i64, Acknowledge)>);
 
@@ -58,7 +58,7 @@ impl Unconfirmed {
         }
     }
 
-    /// The verdict on a single record.
+    /// The unconfirmed acknowledgement of a single record.
     pub(super) fn of(&self, record: OffsetRange) -> Option<Acknowledge> {
         let before = (record.partition, i64::MIN)..=(record.partition, record.first);
         let (_, &(last, verdict)) = self.0.range(before).next_back()?;
@@ -67,7 +67,6 @@ impl Unconfirmed {
 }
 
 impl OffsetRange {
-    /// How many offsets these are.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.last.abs_diff(self.first).saturating_add(1)
@@ -75,7 +74,7 @@ impl OffsetRange {
 }
 
 impl Locks {
-    /// Takes a new lock, which replaces any older one of these offsets.
+    /// Adds a lock, replacing any older lock on these offsets.
     pub(super) fn acquire(&mut self, span: OffsetRange, leader: BrokerId, renew_at: Duration) {
         self.retain(span, &mut |_| false);
         let lock = Lock {
@@ -88,7 +87,7 @@ impl Locks {
         self.0.insert((span.partition, span.first), lock);
     }
 
-    /// Notes a verdict; false where none of the offsets is locked any more.
+    /// Records an acknowledgement. Returns false if none of the offsets is still locked.
     pub(super) fn decide(&mut self, span: OffsetRange, verdict: Acknowledge) -> bool {
         let mut is_locked = false;
         self.retain(span, &mut |lock| {
@@ -98,15 +97,15 @@ impl Locks {
         is_locked
     }
 
-    /// Releases whatever has no verdict.
+    /// Releases all unacknowledged records.
     pub(super) fn release_rest(&mut self) {
         for lock in self.0.values_mut().filter(|lock| lock.pending_ack == Acknowledge::Renew) {
             (lock.pending_ack, lock.due) = (Acknowledge::Release, Duration::ZERO);
         }
     }
 
-    /// What the next request to `leader` says, in the order of offsets. A leader takes a partition's acknowledgements
-    /// all or none, so that a suspect one goes alone.
+    /// The acknowledgements due for `leader`, in offset order. A leader applies a partition's acknowledgements
+    /// atomically, so a suspect one is sent alone.
     pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(OffsetRange, Acknowledge)> {
         let mut due = Vec::new();
         for (&(partition, first), lock) in &self.0 {
@@ -121,12 +120,12 @@ impl Locks {
         due
     }
 
-    /// Whether a verdict for `leader` may come at any moment.
+    /// Whether the caller is still processing records from `leader`.
     pub(super) fn has_unacknowledged(&self, leader: BrokerId) -> bool {
         self.0.values().any(|lock| lock.leader == leader && lock.pending_ack == Acknowledge::Renew)
     }
 
-    /// Whether a leader has yet to hear a verdict.
+    /// Whether any acknowledgement other than a renewal is unconfirmed.
     pub(super) fn has_verdicts(&self) -> bool {
         self.0.values().any(|lock| lock.pending_ack != Acknowledge::Renew)
     }
@@ -135,7 +134,7 @@ impl Locks {
         self.0.is_empty()
     }
 
-    /// Says `kind` again at `due`, unless a verdict has replaced it meanwhile.
+    /// Schedules `kind` to be sent again at `due`, unless another acknowledgement has replaced it.
     pub(super) fn repeat(
         &mut self,
         (span, kind): (OffsetRange, Acknowledge),
@@ -151,12 +150,12 @@ impl Locks {
         });
     }
 
-    /// Forgets the locks that `leader` gave for these offsets.
+    /// Removes the locks from `leader` on these offsets.
     pub(super) fn remove(&mut self, span: OffsetRange, leader: BrokerId) {
         self.retain(span, &mut |lock| lock.leader != leader);
     }
 
-    /// Forgets all locks of `leader`; returns how many records were accepted or rejected in vain.
+    /// Removes all locks from `leader`. Returns the number of records whose accept or reject was not confirmed.
     pub(super) fn lose(&mut self, leader: BrokerId, unconfirmed: &mut Unconfirmed) -> u64 {
         let mut unconfirmed_count = 0;
         self.0.retain(|&(partition, first), lock| {
@@ -171,7 +170,7 @@ impl Locks {
         unconfirmed_count
     }
 
-    /// Shows `keep` the locks of exactly these offsets.
+    /// Applies `keep` to the locks on exactly these offsets, splitting locks at the boundaries.
     fn retain(&mut self, span: OffsetRange, keep: &mut dyn FnMut(&mut Lock) -> bool) {
         self.split(span.partition, span.first);
         self.split(span.partition, span.last.saturating_add(1));
@@ -182,7 +181,7 @@ impl Locks {
         }
     }
 
-    /// Lets a lock begin at `offset`, where one reaches across it.
+    /// Splits the lock that spans `offset`, if any.
     fn split(&mut self, partition: PartitionId, offset: i64) {
         let before = self.0.range_mut((partition, i64::MIN)..(partition, offset)).next_back();
         if let Some((_, lock)) = before.filter(|(_, lock)| lock.last >= offset) {

@@ -1,4 +1,4 @@
-//! A member's heartbeats, and the partitions that their answers assign to it.
+//! A share group member's heartbeats and assignment.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,10 +13,11 @@ use crate::{BrokerError, ClientError, Group};
 /// The epochs with which a member joins and leaves.
 pub(super) const JOIN: i32 = 0;
 pub(super) const LEAVE: i32 = -1;
-/// A member without partitions asks early, each time so much later: its first ones come within moments of its joining.
+/// A member without partitions heartbeats early, at intervals that grow by this much, because its first assignment
+/// arrives soon after it joins.
 const INITIAL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// One member, as its coordinator has last answered it.
+/// The member's state after its last heartbeat.
 #[derive(Clone)]
 pub(super) struct Member {
     pub(super) group: Group,
@@ -25,12 +26,13 @@ pub(super) struct Member {
     pub(super) topics: Vec<Str>,
     pub(super) epoch: i32,
     pub(super) assigned: BTreeSet<PartitionId>,
-    /// Until the next heartbeat.
+    /// The delay until the next heartbeat.
     pub(super) pause: Duration,
 }
 
 impl Member {
-    /// The member after one heartbeat. Each has the whole subscription, so that no answer that is lost matters.
+    /// Sends a heartbeat and returns the new state. Each one carries the full subscription, so a lost response does no
+    /// harm.
     pub(super) async fn heartbeat(mut self) -> Result<Self, ClientError> {
         let request = |_| ShareGroupHeartbeatRequest {
             group_id: self.group.id().into(),

@@ -1,9 +1,9 @@
-//! A member of a share group (KIP-932): it acquires records, keeps them locked, and tells their leaders its verdicts.
+//! A share group consumer (KIP-932): acquires records, renews their locks, and sends acknowledgements to their leaders.
 //!
-//! Every delivery counts against a record's limit, so that nothing is fetched ahead: the caller says how many records it
-//! has room for. Each leader has one session, with one request at a time (`sessions`). A session that ends takes its
-//! locks along, and their records are delivered again; those that this member has finished only get their verdict again. Brokers
-//! that are away are waited for without end.
+//! Every delivery counts toward a record's limit, so nothing is prefetched: the caller says how many records it can
+//! take. Each leader has one share session with one request in flight (`sessions`). When a session ends, its locks are
+//! released and the records are redelivered; those that this member has already finished are only acknowledged again.
+//! Unavailable brokers are retried indefinitely.
 
 mod acquired;
 mod exchange;
@@ -31,36 +31,36 @@ use tokio::task::JoinSet;
 
 use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, Reading, Topics};
 
-/// The consumer looks at its deadlines so often, and no fetch holds an acknowledgement up for longer.
+/// How often deadlines are checked, and the longest time that a fetch can delay an acknowledgement.
 const TICK: Duration = Duration::from_millis(100);
 
-/// How a leader takes the number of records that are wanted (KIP-1206).
+/// How a leader interprets the requested number of records (KIP-1206).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AcquireMode {
-    /// Each leader gives about so many, in whole batches.
+    /// Each leader returns about that many, in whole batches.
     BatchOptimized,
-    /// All leaders together give no more. Apache Kafka before 4.2 gives whole batches all the same.
+    /// All leaders together return at most that many. Apache Kafka before 4.2 still returns whole batches.
     RecordLimit,
 }
 
-/// What a [`ShareConsumer`] has to tell.
+/// An event from a [`ShareConsumer`].
 #[derive(Debug)]
 pub enum ShareEvent {
     Acquired(Vec<Acquired>),
-    /// Something that the consumer gets over, in words.
+    /// A problem that the consumer recovers from.
     Trouble(String),
-    /// Records were accepted or rejected, but their leader has not confirmed it: which, and why.
+    /// A message about accepted or rejected records whose acknowledgement the leader did not confirm.
     Unconfirmed(String),
 }
 
-/// A request that has come to its end.
+/// A completed request.
 enum Done {
     Heartbeat(Result<Member, ClientError>),
     Metadata(Result<Arc<ClusterMetadata>, ClientError>),
     Exchange(Exchange, Result<Response, ClientError>),
 }
 
-/// One member. It works only while [`ShareConsumer::next`] is polled.
+/// A share group member. It makes progress only while [`ShareConsumer::next`] is polled.
 pub struct ShareConsumer {
     member: Member,
     options: ConsumerOptions,
@@ -71,25 +71,25 @@ pub struct ShareConsumer {
     locks: Locks,
     unconfirmed: Unconfirmed,
     running: JoinSet<Done>,
-    /// When the next request of its kind may leave; `Duration::MAX` while one is under way.
+    /// When the next request of each kind may be sent; `Duration::MAX` while one is in flight.
     heartbeat_at: Duration,
     metadata_at: Duration,
-    /// Leaders are to be looked up.
+    /// Whether partition leaders must be looked up.
     is_stale: bool,
-    /// Since when the member has had the same partitions, no record and no trouble.
+    /// Since when the member has had a stable assignment, no locked records and no errors.
     idle_since: Duration,
-    /// The same without regard to the records that it has locked.
+    /// Like `idle_since`, but ignoring the records that are already locked.
     drained_since: Duration,
     /// See [`ShareConsumer::close_uncounted`].
     leaves_uncounted: bool,
-    /// The troubles since records came last: each is told once.
+    /// Warnings reported since records last arrived, so that each is reported once.
     reported: BTreeSet<String>,
     events: VecDeque<ShareEvent>,
     reading: Reading,
 }
 
 impl ShareConsumer {
-    /// A member that joins with its first heartbeat. It needs the cluster's connections for fetches to itself.
+    /// Creates a member that joins with its first heartbeat. It needs exclusive use of the cluster's fetch connections.
     #[must_use]
     pub fn new(group: &Group, topics: &[String], options: &ConsumerOptions, mode: AcquireMode) -> Self {
         let member = Member {
@@ -123,17 +123,15 @@ impl ShareConsumer {
         }
     }
 
-    /// Sends a heartbeat now; returns the member's epoch, if it has partitions.
+    /// Sends a heartbeat now. Returns the member epoch if partitions are assigned.
     pub async fn heartbeat(&mut self) -> Result<Option<i32>, ClientError> {
         let member = self.member.clone().heartbeat().await?;
         self.on_heartbeat(member);
         Ok((!self.member.assigned.is_empty()).then_some(self.member.epoch))
     }
 
-    /// Works until there is something to tell, and fetches up to `wanted` records. Safe to cancel.
-    ///
-    /// # Errors
-    /// What no waiting mends, such as a missing right.
+    /// Fetches up to `wanted` records and returns the next event. Cancel safe. Fails only on non-retriable errors, such
+    /// as an authorization failure.
     pub async fn next(&mut self, wanted: usize) -> Result<ShareEvent, ClientError> {
         loop {
             if let Some(event) = self.events.pop_front() {
@@ -143,7 +141,7 @@ impl ShareConsumer {
         }
     }
 
-    /// Lends each locked record to `each`, with its span and its delivery count, and acknowledges the gaps between them.
+    /// Calls `each` with every acquired record, its offset and its delivery count, and acknowledges the gaps.
     pub fn read(&mut self, acquired: &Acquired, each: Each<'_>) -> Result<(), (i64, BatchError)> {
         let mut repeated = Vec::new();
         let missing = acquired.read(&mut self.reading, &mut |batch, record, span, count| match self
@@ -159,7 +157,7 @@ impl ShareConsumer {
         Ok(())
     }
 
-    /// Notes a verdict, which the next request to the leader carries.
+    /// Queues an acknowledgement for the next request to the leader.
     pub fn acknowledge(&mut self, span: OffsetRange, verdict: Acknowledge) {
         if !self.locks.decide(span, verdict) {
             self.report_failed_acknowledgement(
@@ -169,13 +167,13 @@ impl ShareConsumer {
         }
     }
 
-    /// For how long the leaders have had nothing for this member.
+    /// How long the member has had no records.
     #[must_use]
     pub fn idle_for(&self) -> Duration {
         self.clock.elapsed().saturating_sub(self.idle_since)
     }
 
-    /// For how long all leaders have answered this member's fetches without a record, whatever it has locked.
+    /// How long all leaders have returned empty fetches, regardless of the records that are already locked.
     #[must_use]
     pub fn drained_for(&self) -> Duration {
         let leading = self.sessions.values().filter(|session| !session.led.is_empty());
@@ -190,22 +188,23 @@ impl ShareConsumer {
             .any(|(id, name)| **name == *topic && self.member.assigned.contains(&(*id, partition)))
     }
 
-    /// Delivers the verdicts, releases all other records, and leaves the group. Returns what is left to tell of
-    /// [`ShareEvent::Unconfirmed`].
+    /// Sends pending acknowledgements, releases all other records, and leaves the group. Returns the remaining
+    /// [`ShareEvent::Unconfirmed`] messages.
     pub async fn close(mut self) -> Vec<String> {
         self.leave().await;
         self.remaining_errors()
     }
 
-    /// The same, but the records without a verdict use up no delivery. The flag says whether all leaders have confirmed that:
-    /// Apache Kafka counts the delivery, and gives a record up that was on its last one.
+    /// Like [`ShareConsumer::close`], but the deliveries of unacknowledged records are not counted. The flag says
+    /// whether all leaders confirmed that; Apache Kafka counts the delivery, and archives a record that was on its last
+    /// one.
     pub async fn close_uncounted(mut self) -> (Vec<String>, bool) {
         self.leaves_uncounted = true;
         let is_confirmed = self.leave().await;
         (self.remaining_errors(), is_confirmed)
     }
 
-    /// True where every session was closed without counting a delivery.
+    /// Returns true if every session was closed without counting deliveries.
     async fn leave(&mut self) -> bool {
         let cluster = self.member.group.cluster().clone();
         let deadline = self.clock.elapsed() + cluster.options().request_timeout;
@@ -238,7 +237,7 @@ impl ShareConsumer {
                 counting -= usize::from(is_confirmed);
             }
         };
-        // Whoever does not hear the farewell finds out by a timeout.
+        // A broker that misses these requests times the member out instead.
         tokio::select! {
             () = answers => {}
             () = self.clock.wait(cluster.options().patience) => {}
@@ -254,7 +253,7 @@ impl ShareConsumer {
         self.events.into_iter().filter_map(unconfirmed).collect()
     }
 
-    /// Sends what is due, and takes one answer if one comes soon.
+    /// Sends the requests that are due, and handles one response if it arrives within a tick.
     async fn step(&mut self, wanted: usize) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
         let is_unsettled = self.is_stale || self.member.assigned.is_empty();
@@ -315,7 +314,7 @@ impl ShareConsumer {
         });
     }
 
-    /// Gives each assigned partition to the session with its leader.
+    /// Adds each assigned partition to the session with its leader.
     fn route(&mut self, metadata: &ClusterMetadata) {
         (self.is_stale, self.metadata_at) = (false, self.clock.elapsed() + TICK);
         self.names.extend(metadata.topics.values().map(|topic| (topic.id, topic.name.as_str().into())));
@@ -329,12 +328,12 @@ impl ShareConsumer {
         }
     }
 
-    /// Gets over an error, unless it is final.
+    /// Recovers from an error, or returns it if it is not retriable.
     fn tolerate(&mut self, error: ClientError) -> Result<(), ClientError> {
         self.is_stale = true;
         match error.code() {
             Some(code) if has_moved(code) => {}
-            // Kafka calls it retriable, but a damaged segment does not heal.
+            // Kafka classifies this as retriable, but a corrupt segment stays corrupt.
             Some(ErrorCode::CorruptMessage) => return Err(error),
             Some(ErrorCode::UnknownServerError | ErrorCode::UnknownMemberId) => self.warn(error.to_string()),
             _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {
@@ -352,7 +351,7 @@ impl ShareConsumer {
     }
 }
 
-/// Whether a partition's locks are gone from the broker that answers so.
+/// Whether the error means that the broker no longer holds the partition's locks.
 fn has_moved(code: ErrorCode) -> bool {
     matches!(
         code,

@@ -1,4 +1,4 @@
-//! Where a share group stands in its partitions: described, altered, deleted; and what its leaders have in flight.
+//! Describes, alters and deletes a share group's offsets, and lists its in-flight records.
 
 use std::collections::BTreeMap;
 
@@ -20,20 +20,18 @@ use klamm_types::{BrokerId, TopicName, TopicPartition};
 
 use crate::{BrokerError, ClientError, Cluster, Group};
 
-/// A share group in one partition. Nothing is known before the leader has first written the group's state.
+/// A share group's progress in one partition. Both fields are unknown until the leader first writes the share state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShareOffset {
-    /// All records before it are finished.
+    /// The share-partition start offset. All earlier records are finished.
     pub start: Option<i64>,
-    /// How many offsets from there on are not. Apache Kafka tells it from 4.2 on.
+    /// The number of unfinished offsets from there on. Apache Kafka reports it from 4.2.
     pub lag: Option<i64>,
 }
 
-/// A share group in all its partitions.
 pub type ShareOffsets = BTreeMap<TopicPartition, Result<ShareOffset, ErrorCode>>;
 
 impl Group {
-    /// Where the share group stands.
     pub async fn share_offsets(&self) -> Result<ShareOffsets, ClientError> {
         let code = |answer: &DescribeShareGroupOffsetsResponse| {
             answer.groups.first().map_or(0, |one| one.error_code)
@@ -42,10 +40,7 @@ impl Group {
         Ok(answer.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
     }
 
-    /// Lets a share group without members begin anew at these offsets, which are in order; creates it if need be.
-    ///
-    /// # Errors
-    /// Where the coordinator refuses the whole, or does not answer.
+    /// Sets the start offsets of an empty share group, creating it if necessary. `starts` must be sorted.
     pub async fn alter_share_offsets(
         &self,
         starts: &[(TopicPartition, i64)],
@@ -81,10 +76,7 @@ impl Group {
         Ok(outcomes)
     }
 
-    /// Lets a share group without members forget a topic.
-    ///
-    /// # Errors
-    /// Where the coordinator refuses the group, or does not answer.
+    /// Deletes an empty share group's offsets for a topic.
     pub async fn delete_share_offsets(&self, topic: &str) -> Result<ErrorCode, ClientError> {
         let request = |_| DeleteShareGroupOffsetsRequest {
             group_id: self.id().into(),
@@ -103,7 +95,7 @@ impl Group {
         Ok(ErrorCode::from_wire(answer.responses.first().map_or(0, |topic| topic.error_code)))
     }
 
-    /// What the brokers have in flight for the share group, in the partitions that they lead. Apache Kafka tells nothing.
+    /// The share group's in-flight records on all brokers. Apache Kafka does not report them.
     pub async fn in_flight(&self) -> Result<Vec<InFlight>, ClientError> {
         let (request, mut all) = (in_flight::request(self.id()), Vec::new());
         for &broker in self.cluster().latest().brokers.keys() {
@@ -115,7 +107,7 @@ impl Group {
 }
 
 impl Cluster {
-    /// Where each of these share groups stands, as `coordinator` says, who has them all; or why it does not say.
+    /// The offsets, or the error, of each share group. All must belong to `coordinator`.
     pub async fn share_offsets_in(
         &self,
         coordinator: BrokerId,

@@ -1,8 +1,8 @@
-//! The sessions with the leaders: which is asked for how many records, and what its answer means.
+//! The share sessions with the leaders: how many records each is asked for, and how its responses are handled.
 //!
-//! With a limit on records the leaders share the room that the caller has, and take turns where it is too small for
-//! all. A leader that has no records then must not sit on room that another one could fill: it answers at once and is
-//! asked seldom while others have records, and waits one [`TICK`] while none has.
+//! With a record limit, the leaders share the caller's capacity and take turns if it is too small for all. A leader
+//! without records must not hold capacity that another could fill. While other leaders have records, it is polled
+//! rarely and without waiting; while none has, each fetch waits one [`TICK`].
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -15,28 +15,28 @@ use super::locks::{Acknowledge, OffsetRange, PartitionId};
 use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
 use crate::{BrokerError, ClientError};
 
-/// A lock is renewed so often within its duration.
+/// The number of renewals within one lock duration.
 const RENEWALS: u32 = 3;
 
-/// What the consumer knows of one leader.
+/// The share session with one leader.
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// Of the next request.
+    /// The epoch of the next request.
     pub(super) epoch: i32,
-    /// The assigned partitions that the broker leads, and those that it has in the session.
+    /// The assigned partitions that the broker leads, and those that are in its session.
     pub(super) led: BTreeSet<PartitionId>,
     known: BTreeSet<PartitionId>,
-    /// How many records the request asks for that is under way.
+    /// The number of records requested, while a request is in flight.
     pub(super) requested: Option<usize>,
-    /// When the last fetch ended, and whether it brought records.
+    /// When the last fetch completed, and whether it returned records.
     pub(super) fetched_at: Duration,
     has_records: bool,
-    /// Fetches that have failed in a row.
+    /// Consecutive failed fetches.
     failures: u32,
 }
 
 impl ShareConsumer {
-    /// Starts a request in every session that has none under way and something to say or to ask.
+    /// Starts a request in every idle session that has acknowledgements to send or records to fetch.
     pub(super) fn send_requests(&mut self, wanted: usize, now: Duration) {
         let is_exact = self.mode == AcquireMode::RecordLimit;
         let leading = || self.sessions.values().filter(|session| !session.led.is_empty());
@@ -49,7 +49,7 @@ impl ShareConsumer {
         for (_, leader, may_fetch) in ready {
             let Some(session) = self.sessions.get_mut(&leader) else { continue };
             let due = self.locks.due(leader, now);
-            // A fetch carries no renewal, and would fetch from every partition that it names.
+            // A ShareFetch cannot carry renewals, and would fetch from every partition that it names.
             let fits_fetch = |(span, kind): &(OffsetRange, _)| {
                 *kind != Acknowledge::Renew && session.led.contains(&span.partition)
             };
@@ -79,7 +79,7 @@ impl ShareConsumer {
         }
     }
 
-    /// The leaders that owe no answer, by the time of their last fetch, and whether they may be asked for records.
+    /// The leaders without a request in flight, ordered by their last fetch, and whether each may fetch now.
     fn ready(&self, skips_wait: bool, now: Duration) -> BTreeSet<(Duration, BrokerId, bool)> {
         let mut ready = BTreeSet::new();
         for (&leader, session) in self.sessions.iter().filter(|(_, session)| session.requested.is_none()) {
@@ -121,7 +121,7 @@ impl ShareConsumer {
     ) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
         let renew_at = answer.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
-        // First, since a record that the request has released may be in the answer again.
+        // Handle acknowledgements first, since a record released by this request may be in the response again.
         self.on_acknowledgements(exchange, answer, renew_at);
         let (mut acquired, mut errors) = (Vec::new(), Vec::new());
         for (&partition, data) in &answer.partitions {
@@ -171,7 +171,7 @@ impl ShareConsumer {
                 code => {
                     self.is_stale |= has_moved(code);
                     match kind {
-                        // The group may only forbid renewals: the verdict is still worth a try.
+                        // The group may only have renewals disabled, so the final acknowledgement is still attempted.
                         Acknowledge::Renew => self.locks.repeat((span, kind), Duration::MAX, true),
                         _ => self.locks.remove(span, exchange.leader),
                     }
@@ -186,7 +186,7 @@ impl ShareConsumer {
         }
     }
 
-    /// A leader releases the records of a session whose connection has closed.
+    /// Resets a failed session. The leader releases its records when the connection closes.
     pub(super) fn lose_session(&mut self, leader: BrokerId, error: ClientError) -> Result<(), ClientError> {
         let session = self.sessions.entry(leader).or_default();
         *session = Session {
@@ -215,7 +215,7 @@ impl ShareConsumer {
         }
     }
 
-    /// Tells of an acknowledgement that does not count. Records that were to be released come again anyway.
+    /// Reports an acknowledgement that failed. A failed release is ignored, as the record is redelivered anyway.
     pub(super) fn report_failed_acknowledgement(
         &mut self,
         (span, kind): (OffsetRange, Acknowledge),

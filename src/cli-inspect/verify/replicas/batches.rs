@@ -1,19 +1,19 @@
-//! Compares copies batch by batch: each must hold the same batches, byte for byte.
+//! Compares replicas batch by batch. All must have the same batches, byte for byte.
 
 use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 
-/// So many batches of a copy are described where copies differ.
+/// The maximum number of batches described for each replica in a divergence.
 const DESCRIBED_MAX: usize = 3;
 
-/// See the module. Keeps what it has seen of a place where copies differ until they agree again.
+/// The comparison state. A divergence is accumulated until the replicas agree again.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     open: Option<Divergence>,
-    /// Batches that all copies have, and the bytes of one copy of them.
+    /// The number and total size of the batches that all replicas share.
     pub(super) same: (u64, u64),
 }
 
-/// A place where copies differ: from here to there, and what each holds in it.
+/// An offset range in which replicas differ, and what each replica has in it.
 #[derive(Debug)]
 struct Divergence {
     from: i64,
@@ -30,7 +30,7 @@ impl Divergence {
 }
 
 impl Batches {
-    /// Compares as far as all copies were read; `found` gets what is wrong.
+    /// Compares as far as all replicas have been read, adding findings to `found`.
     pub(super) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         loop {
             let went_on = match self.open.take() {
@@ -43,12 +43,12 @@ impl Batches {
         }
     }
 
-    /// What was seen of a place where copies differ does not count.
+    /// Discards the current divergence, before it is read again.
     pub(super) fn begin_again(&mut self) {
         self.open = None;
     }
 
-    /// Looks at what stands in front of all copies; false where something has to be read first, or nothing is left.
+    /// Compares the first batch of each replica. Returns false if more must be read, or nothing is left.
     fn next(&mut self, reads: &mut [Read]) -> bool {
         let copies = reads.len();
         let mut fronts = reads.iter().filter(|read| !read.is_lost).map(|read| read.batches.front());
@@ -73,7 +73,7 @@ impl Batches {
         true
     }
 
-    /// Takes what lies in the place where copies differ; it ends where no batch reaches over its end.
+    /// Consumes the batches of a divergence, which ends once no batch crosses its end.
     fn scan_divergence(
         &mut self,
         mut open: Divergence,
@@ -92,7 +92,7 @@ impl Batches {
                         open.held[index].push(front.describe());
                     }
                     open.is_damaged |= front.fault.is_some();
-                    // A batch whose header lies may claim to reach anywhere: it does not hide what is behind it.
+                    // A corrupt header can claim any last offset, so it must not extend the divergence.
                     if front.fault.is_none() {
                         open.to = open.to.max(front.next());
                     }
@@ -109,7 +109,7 @@ impl Batches {
         true
     }
 
-    /// Nothing more comes: what is open is concluded.
+    /// Reports the current divergence, if any, at the end of the partition.
     pub(super) fn finish(&mut self, reads: &[Read], found: &mut Vec<Finding>) {
         if let Some(open) = self.open.take() {
             found.push(conclude(open, reads));

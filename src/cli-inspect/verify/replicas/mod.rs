@@ -1,8 +1,8 @@
-//! `klamm verify -b`: whether the replicas of each partition hold the same, as their brokers serve them, while everything
-//! goes on. Works on any cluster whose brokers answer a consumer's Fetch of version 11 or later.
+//! `klamm verify -b`: compares the replicas of each partition on a running cluster, as their brokers serve them. It
+//! works with any broker that supports Fetch version 11 or later.
 //!
-//! `survey.rs` finds what there is, `partition.rs` reads the copies of one partition side by side out of `source.rs`,
-//! `batches.rs` and `records.rs` compare them without asking anybody, and `report.rs` says what came of it.
+//! `survey.rs` finds the replicas, `partition.rs` reads those of one partition in parallel through `source.rs`,
+//! `batches.rs` and `records.rs` compare them without I/O, and `report.rs` prints the result.
 
 mod batches;
 mod partition;
@@ -20,10 +20,9 @@ use klamm_types::TopicPartition;
 use partition::{Compared, Partition, Task};
 use report::Report;
 
-/// So many partitions are compared at a time, unless told otherwise; each holds a MiB or so of each copy.
+/// The default number of partitions compared concurrently. Each buffers about 1 MiB for each replica.
 const DEFAULT_CONCURRENCY: usize = 8;
 
-/// Which cluster, and what of it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CompareOptions<'a> {
     pub(super) bootstrap: &'a str,
@@ -35,10 +34,6 @@ pub(super) struct CompareOptions<'a> {
     pub(super) quiet: bool,
 }
 
-/// Compares.
-///
-/// # Errors
-/// Wrong usage, a cluster that does not answer, or stdout that takes no more.
 pub(super) fn run(options: CompareOptions<'_>, output: &mut Output) -> anyhow::Result<Exit> {
     let bootstrap =
         Bootstrap::parse(options.bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;

@@ -1,5 +1,5 @@
-//! Compares all copies of one partition, from the first offset that all have up to the high watermark, holding no more of
-//! each than one answer.
+//! Compares all replicas of one partition from their first common offset to the high watermark, buffering at most one
+//! response for each.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,62 +15,62 @@ use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 use crate::verify::replicas::records::Records;
 use crate::verify::replicas::source::{self, FetchResult, PartitionRef};
 
-/// What is asked for at a time; more where a batch alone is larger.
+/// The initial fetch size, raised if a single batch is larger.
 const FETCH_BYTES: i32 = 1 << 20;
-/// A batch larger than this is not believed.
+/// A batch that claims to be larger than this is considered corrupt.
 const FETCH_BYTES_MAX: i32 = 128 << 20;
-/// Between two looks at a copy that does not show yet what others have.
+/// The interval between fetches from a replica that is lagging.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Before copies that differ are read a second time: a replica may just have been cutting its log.
+/// The delay before rereading replicas that differ, since one may have been truncating its log.
 const RECHECK_DELAY: Duration = Duration::from_secs(1);
-/// How long a copy that is in sync may take to show what is committed, and one that is not.
+/// How long an in-sync replica, and an out-of-sync one, may take to reach the high watermark.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const OUT_OF_SYNC_TIMEOUT: Duration = Duration::from_secs(1);
-/// So many findings of a partition are kept.
+/// The maximum number of findings kept for a partition.
 const FINDINGS_MAX: usize = 20;
-/// So often the end is moved on while keys are looked for that were written again since.
+/// How many times the end offset is extended to look for newer records of pending keys.
 const EXTENSIONS_MAX: u32 = 3;
 
-/// What there is to compare.
+/// A partition to compare.
 #[derive(Debug, Clone)]
 pub(super) struct Task {
     pub(super) partition_ref: PartitionRef,
-    /// By broker: where the copy begins, and whether it is in sync.
+    /// Each replica's broker, local start offset, and whether it is in the ISR.
     pub(super) copies: Vec<(BrokerId, i64, bool)>,
-    /// The high watermark when we began; unknown where nobody leads.
+    /// The initial high watermark; `None` if the partition has no leader.
     pub(super) end: Option<i64>,
     pub(super) is_compacted: bool,
 }
 
-/// What came of it.
+/// The result for one partition.
 #[derive(Debug, Default)]
 pub(super) struct Compared {
     pub(super) from: i64,
     pub(super) to: i64,
-    /// How many copies were compared to the end.
+    /// The number of replicas that were compared to the end.
     pub(super) copies: usize,
-    /// Batches of one copy, and their bytes.
+    /// The number and total size of one replica's batches.
     pub(super) batches: u64,
     pub(super) bytes: u64,
     pub(super) findings: Vec<Finding>,
-    /// Findings that are not kept.
+    /// The number of findings dropped because of the limit.
     pub(super) hidden: u64,
-    /// Copies that could not be compared, or not to the end, and why.
+    /// The replicas that could not be compared completely, with the reason.
     pub(super) not_compared: Vec<(i32, String)>,
-    /// Records that could not be judged.
+    /// The number of records that could not be checked.
     pub(super) unjudged: u64,
 }
 
-/// A copy on its way.
+/// The fetch state of one replica.
 struct Replica {
     broker: BrokerId,
     position: i64,
     bytes_max: i32,
     is_in_sync: bool,
     high_watermark: i64,
-    /// Since when it shows nothing new although there is more.
+    /// Since when the replica has made no progress while below the end offset.
     still_since: Option<Duration>,
-    /// The last look, at the end of what it shows, brought nothing.
+    /// Whether the last fetch was empty although the replica's high watermark had reached the end offset.
     was_empty: bool,
 }
 
@@ -129,7 +129,7 @@ impl Partition {
         }
     }
 
-    /// Compares until every copy is read or given up.
+    /// Compares until every replica has been read or has failed.
     pub(super) async fn run(mut self) -> Compared {
         loop {
             self.read_on().await;
@@ -156,7 +156,7 @@ impl Partition {
         }
     }
 
-    /// Reads on in every copy of which nothing is left to compare.
+    /// Fetches from every replica that has no buffered batches.
     async fn read_on(&mut self) {
         let mut asked = tokio::task::JoinSet::new();
         for (index, replica) in self.copies.iter().enumerate() {
@@ -178,7 +178,7 @@ impl Partition {
         let mut stands_still = !asked.is_empty();
         while let Some(answered) = asked.join_next().await {
             let Ok((index, asked_at, answer)) = answered else { continue };
-            // Another copy may have lost its first offsets meanwhile: then this one is asked again.
+            // The position moves if another replica's log start advanced meanwhile; then this response is stale.
             if self.copies[index].position == asked_at {
                 self.take(index, answer).await;
             }
@@ -195,7 +195,7 @@ impl Partition {
             Ok(FetchResult::Bytes(bytes, high_watermark)) => {
                 let before = std::mem::replace(&mut self.copies[index].high_watermark, high_watermark);
                 if !self.is_led && before < 0 {
-                    // As far as everybody knows it is committed.
+                    // Without a leader, compare up to the lowest high watermark.
                     self.end = self.end.min(high_watermark);
                 }
                 if !bytes.is_empty() {
@@ -232,7 +232,7 @@ impl Partition {
                     replica.bytes_max = replica.bytes_max.saturating_mul(4).min(FETCH_BYTES_MAX);
                     break;
                 }
-                // What is sound comes first; the next answer begins with the damage.
+                // Compare the valid batches first; the next response starts at the corruption.
                 Err(_) if !read.batches.is_empty() => break,
                 Err(error) => return self.break_off(index, error.to_string()),
             };
@@ -245,13 +245,14 @@ impl Partition {
                 replica.position = self.end;
             }
         }
-        // A batch that lies before what was asked for, and nothing else: it would come again for ever.
+        // The response had only batches before the position, and every retry would return the same.
         if read.batches.is_empty() && replica.position < self.end && rest.is_empty() {
             self.break_off(index, "the batch at this position ends before it".to_owned());
         }
     }
 
-    /// The copy shows nothing at its position; whether it says so twice although it shows the end.
+    /// Handles an empty response. Returns true for the second in a row from a replica whose high watermark has reached
+    /// the end offset.
     fn has_nothing_more(&mut self, index: usize) -> bool {
         let now = self.clock.elapsed();
         let replica = &mut self.copies[index];
@@ -268,8 +269,8 @@ impl Partition {
         false
     }
 
-    /// Nothing stands between here and the end: compaction took it, or it is missing. Or the broker has since left it to
-    /// remote storage, and its copy begins behind it.
+    /// The replica has nothing between its position and the end. The records were compacted away or lost, or have moved
+    /// to remote storage so that the local log starts later.
     async fn end_or_begin_later(&mut self, index: usize) {
         match self.start_of(index).await {
             Ok(start) if start > self.copies[index].position => self.begin_at(start),
@@ -278,7 +279,7 @@ impl Partition {
         }
     }
 
-    /// The offset that was asked for is not in the copy: retention took it meanwhile, or the copy does not reach there.
+    /// Handles OFFSET_OUT_OF_RANGE: retention deleted the offset meanwhile, or the replica has not reached it.
     async fn find_start(&mut self, index: usize) {
         match self.start_of(index).await {
             Ok(start) if start > self.copies[index].position => self.begin_at(start),
@@ -295,7 +296,7 @@ impl Partition {
         start.map_err(|code| format!("{} ({})", code.message(), code.name()))
     }
 
-    /// Nothing below `start` is compared any more.
+    /// Skips all offsets below `start`.
     fn begin_at(&mut self, start: i64) {
         for (replica, read) in self.copies.iter_mut().zip(&mut self.reads) {
             replica.position = replica.position.max(start);
@@ -303,7 +304,7 @@ impl Partition {
         }
     }
 
-    /// The copy cannot be read from its position on, and that is damage.
+    /// Reports damage that makes a replica unreadable from its position on.
     fn break_off(&mut self, index: usize, why: String) {
         let (offset, broker) = (self.copies[index].position, self.copies[index].broker.0);
         self.reads[index].is_lost = true;
@@ -332,7 +333,8 @@ impl Partition {
         }
     }
 
-    /// A key whose last record a copy lacks may have been written again since we began.
+    /// Extends the end offset if a replica lacks the last record of a key, which may have been overwritten since the
+    /// start.
     fn extends_end(&mut self) -> bool {
         let Comparison::Records(records) = &self.comparison else { return false };
         let known = self.copies.iter().zip(&self.reads).filter(|(_, read)| !read.is_lost);
@@ -348,7 +350,7 @@ impl Partition {
         true
     }
 
-    /// Reads once more from `offset` on before it is believed that copies differ there.
+    /// Rereads once from `offset` before reporting a difference there.
     async fn rechecks(&mut self, offset: i64) -> bool {
         if self.has_rechecked || matches!(self.comparison, Comparison::Records(_)) {
             return false;

@@ -1,10 +1,10 @@
-//! What was read of one copy of a partition and not yet compared, and what a comparison finds. No sockets here.
+//! The buffered batches of a replica, and the findings of a comparison. Performs no I/O.
 
 use std::collections::VecDeque;
 
 use klamm_record::Batch;
 
-/// A batch, and what is wrong with it by itself.
+/// A batch and its CRC error, if any.
 #[derive(Debug, Clone)]
 pub(super) struct Checked {
     pub(super) batch: Batch,
@@ -18,23 +18,21 @@ impl Checked {
         Self { batch, fault }
     }
 
-    /// Where it begins.
     pub(super) fn base(&self) -> i64 {
         self.batch.header.base_offset.0
     }
 
-    /// Where the one behind it begins, at least.
+    /// The offset after the batch.
     pub(super) fn next(&self) -> i64 {
         self.batch.header.next_offset().0
     }
 
-    /// Whether both hold the same bytes: what the CRC does not cover is in the header, and the CRC of each was
-    /// computed.
+    /// Whether both batches have the same bytes. Both CRCs were verified, and the header has every field that the CRC
+    /// does not cover.
     pub(super) fn is_same(&self, other: &Self) -> bool {
         self.batch.header == other.batch.header && self.fault.is_none() && other.fault.is_none()
     }
 
-    /// In words.
     pub(super) fn describe(&self) -> String {
         let header = &self.batch.header;
         let last = header.last_offset().0;
@@ -49,15 +47,15 @@ impl Checked {
     }
 }
 
-/// One copy.
+/// The read state of one replica.
 #[derive(Debug)]
 pub(super) struct Read {
     pub(super) broker: i32,
-    /// Read and not compared, in order.
+    /// Batches not yet compared, in order.
     pub(super) batches: VecDeque<Checked>,
-    /// Nothing more is to come.
+    /// The replica has been read to its end.
     pub(super) is_at_end: bool,
-    /// Nothing of it is compared any more: it cannot be read further.
+    /// The replica cannot be read further, and is excluded from the comparison.
     pub(super) is_lost: bool,
 }
 
@@ -67,12 +65,11 @@ impl Read {
     }
 }
 
-/// What is wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Copies do not hold the same.
+    /// The replicas differ.
     Difference,
-    /// What a copy holds is broken by itself.
+    /// A replica's data is corrupt.
     Damage,
 }
 
@@ -85,20 +82,20 @@ impl Kind {
     }
 }
 
-/// Something that is wrong with a partition.
+/// A problem in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) kind: Kind,
     pub(super) offset: i64,
-    /// The last offset that it concerns.
+    /// The last affected offset.
     pub(super) last_offset: i64,
     pub(super) what: String,
-    /// What each has there; those that have the same stand together.
+    /// What each replica has at these offsets, with identical replicas grouped.
     pub(super) held: Vec<(Vec<i32>, String)>,
 }
 
 impl Finding {
-    /// Puts those that hold the same together, in the order of the first of them.
+    /// Groups brokers with the same description, in order of first appearance.
     pub(super) fn group(held: impl IntoIterator<Item = (i32, String)>) -> Vec<(Vec<i32>, String)> {
         let mut grouped: Vec<(Vec<i32>, String)> = Vec::new();
         for (broker, what) in held {

@@ -1,9 +1,9 @@
-//! Compares copies of a compacted topic. Each replica cleans alone, so that batches and what is in them may differ; what
-//! holds all the same: records at the same offset are the same, and the last record of each key is in every copy unless
-//! it is a tombstone or its transaction was taken back.
+//! Compares the replicas of a compacted topic. Each replica is cleaned independently, so batches may differ, but two
+//! invariants hold: records at the same offset are identical, and every replica has the last record of each key, unless
+//! it is a tombstone or was aborted.
 //!
-//! A record that one copy lacks is kept in mind by its key until a later record of that key comes. How many are kept in
-//! mind is bounded; what is beyond is counted and not judged.
+//! A record that some replica lacks is tracked by its key until a later record with that key appears. The number
+//! tracked is bounded; the excess is counted but not checked.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -12,24 +12,24 @@ use siphasher::sip128::SipHasher13;
 
 use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
 
-/// So many records that a copy lacks are kept in mind: some 100 MiB.
+/// The maximum number of tracked records, which takes about 100 MiB.
 const PENDING_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Records {
     decoded: Vec<VecDeque<Entry>>,
-    /// Offsets of each copy that cannot be read: nothing is missing there.
+    /// For each replica, the offsets of its last unreadable batch. They are not reported as missing.
     blind: Vec<(i64, i64)>,
     pending: HashMap<u128, Pending>,
-    /// Keys in `pending` by the producer whose transaction is not decided yet.
+    /// The keys in `pending`, by the producer whose transaction is still open.
     undecided: HashMap<i64, Vec<u128>>,
-    /// Records that a copy lacks and that were not kept in mind.
+    /// The number of missing records that exceeded [`PENDING_MAX`].
     pub(super) untracked: u64,
-    /// Batches looked at, and their bytes, in the copy that was read first.
+    /// The number and total size of the first replica's batches.
     pub(super) same: (u64, u64),
 }
 
-/// A record, and what its batch says of it.
+/// A record, with the fields of its batch that matter here.
 #[derive(Debug, Clone)]
 struct Entry {
     record: Record,
@@ -47,7 +47,7 @@ struct Pending {
 }
 
 impl Records {
-    /// Compares as far as all copies were read; `found` gets what is wrong.
+    /// Compares as far as all replicas have been read, adding findings to `found`.
     pub(super) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         self.decoded.resize_with(reads.len(), VecDeque::new);
         self.blind.resize(reads.len(), (0, 0));
@@ -73,12 +73,12 @@ impl Records {
         }
     }
 
-    /// Whether a key is in mind whose last record a copy lacks, as far as was read.
+    /// Whether some replica lacks the last record of a key, as far as has been read.
     pub(super) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Nothing more comes: what is still in mind is missing.
+    /// Reports all records that are still tracked as missing.
     pub(super) fn finish(&mut self, found: &mut Vec<Finding>) {
         let mut pending: Vec<Pending> = self.pending.drain().map(|(_, pending)| pending).collect();
         pending.sort_unstable_by_key(|pending| pending.offset);
@@ -91,7 +91,7 @@ impl Records {
         }));
     }
 
-    /// Takes a batch that all copies have in front; true if there was one.
+    /// Consumes the next batch if all replicas have the same one. Returns whether it did.
     fn skip_same(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) -> bool {
         let mut fronts = reads.iter().filter(|read| !read.is_lost).map(|read| read.batches.front());
         let Some(Some(first)) = fronts.clone().next() else { return false };
@@ -163,7 +163,7 @@ impl Records {
         true
     }
 
-    /// What a record says about those that came before it.
+    /// Stops tracking records that this one supersedes or, if it is an abort marker, aborts.
     fn note(&mut self, entry: &Entry) {
         if !entry.is_control {
             if let Some(key) = &entry.record.key {
@@ -223,7 +223,7 @@ fn entries(checked: &Checked) -> Result<VecDeque<Entry>, String> {
     records.map(|record| record.map(entry).map_err(|error| error.to_string())).collect()
 }
 
-/// Sequences are those of batches, which compaction makes anew.
+/// Ignores sequence numbers, which derive from batches that compaction rewrites.
 fn is_same(one: &Record, other: &Record) -> bool {
     one.timestamp_ms == other.timestamp_ms
         && one.key == other.key

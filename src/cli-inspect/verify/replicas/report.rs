@@ -1,4 +1,4 @@
-//! What came of it: a line for each place where copies differ, what was not compared, and a row for each topic.
+//! Prints the comparison: a line for each difference, the replicas that were not compared, and a row for each topic.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +10,10 @@ use serde_json::json;
 use crate::verify::replicas::partition::Compared;
 use crate::verify::replicas::read::{Finding, Kind};
 
-/// So many partitions are named behind one reason.
+/// The maximum number of partitions listed for one reason.
 const NAMED_MAX: usize = 5;
 
-/// What a topic comes to.
+/// The totals of a topic.
 #[derive(Debug, Default)]
 struct Row {
     partitions: usize,
@@ -30,7 +30,7 @@ pub(super) struct Report {
     json: bool,
     quiet: bool,
     rows: BTreeMap<String, Row>,
-    /// Copies that were not compared, or not to the end, by broker and reason.
+    /// The replicas that were not compared completely, by broker and reason.
     not_compared: BTreeMap<(i32, String), Vec<String>>,
 }
 
@@ -43,7 +43,7 @@ impl Report {
         self.rows.entry(partition.topic.to_string()).or_default()
     }
 
-    /// A copy of which nothing, or not all, was compared.
+    /// Records a replica that was not compared completely.
     pub(super) fn not_compared(
         &mut self,
         partition: &TopicPartition,
@@ -66,7 +66,7 @@ impl Report {
         Ok(())
     }
 
-    /// What came of a partition.
+    /// Prints the result for one partition and adds it to the totals.
     pub(super) fn take(
         &mut self,
         partition: &TopicPartition,
@@ -112,7 +112,7 @@ impl Report {
         Ok(())
     }
 
-    /// Says the rest; the exit code.
+    /// Prints the summary and returns the exit code.
     pub(super) fn conclude(self, output: &mut Output) -> anyhow::Result<Exit> {
         for ((broker, why), mut partitions) in self.not_compared {
             partitions.sort();

@@ -1,8 +1,7 @@
-//! Asks one broker for its own copy of partitions, whether it leads them or not: where the copy begins, and what it holds.
-//! What remote storage has is no broker's copy.
+//! Reads a specific broker's local replica, whether it is the leader or a follower. Remote storage is not read.
 //!
-//! A Fetch of version 11 or later without a replica id is answered by followers too, up to the high watermark that they
-//! know (KIP-392); ListOffsets is answered by followers where its replica id is that of a debugger.
+//! From version 11, a follower serves a consumer's Fetch up to its own high watermark (KIP-392). It serves ListOffsets
+//! if the request has the debugging replica id.
 
 use std::collections::BTreeMap;
 
@@ -15,43 +14,41 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
-/// From this version on followers answer.
+/// The first Fetch version that followers serve.
 const FOLLOWERS_FROM: i16 = 11;
-/// The first version that names topics by their ids alone.
+/// The first Fetch version that identifies topics by id only.
 const TOPIC_IDS_FROM: i16 = 13;
-/// Who asks for any copy, whoever leads.
+/// The replica id that lets ListOffsets read from a follower.
 const DEBUGGING_REPLICA_ID: i32 = -2;
 const EARLIEST: i64 = -2;
-/// The first offset on the broker's own disk, and the first version that can ask for it. Before that there is no other.
+/// The timestamp for the local log start offset, and the first version that supports it. Older brokers have no tiered
+/// storage.
 const EARLIEST_LOCAL: i64 = -4;
 const EARLIEST_LOCAL_FROM: i16 = 8;
-/// So many partitions are asked about in one request.
+/// The maximum number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
-/// So often a failure that may pass is met before a copy is given up.
+/// The maximum number of retries of a fetch.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// Which partition, and by which id its topic is asked for.
 #[derive(Debug, Clone)]
 pub(super) struct PartitionRef {
     pub(super) partition: TopicPartition,
     pub(super) topic_id: Uuid,
 }
 
-/// What a broker has at an offset.
+/// The result of fetching from a replica.
 #[derive(Debug)]
 pub(super) enum FetchResult {
-    /// Bytes from there on, perhaps none, and its high watermark.
+    /// The records, possibly none, and the replica's high watermark.
     Bytes(Bytes, i64),
-    /// The offset is before the copy's first or behind its last.
     OutOfRange,
-    /// The broker holds back: its quota.
+    /// The response was empty because of throttling.
     Nothing,
 }
 
-/// Where the copies of a broker begin; or why it does not say so of one.
+/// The local log start offset, or the error, of each replica on a broker.
 pub(super) type ReplicaStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
-/// Where the broker's copies begin. A copy may fail alone.
 pub(super) async fn starts(
     cluster: &Cluster,
     broker: BrokerId,
@@ -106,8 +103,7 @@ fn starts_request(partitions: &[TopicPartition], timestamp: i64) -> ListOffsetsR
     }
 }
 
-/// What the broker's copy holds from `offset` on, a whole batch at least if `bytes_max` does for one. Failures that may
-/// pass are tried again.
+/// Fetches from the broker's replica at `offset`, retrying on retriable errors.
 pub(super) async fn fetch(
     cluster: &Cluster,
     broker: BrokerId,

@@ -1,4 +1,4 @@
-//! What there is to compare: partitions, their copies, where each begins, and where the high watermark is.
+//! Finds the partitions to compare, their replicas, each replica's start offset, and the high watermarks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,24 +16,24 @@ use klamm_types::{BrokerId, TopicName, TopicPartition};
 use crate::verify::replicas::partition::Task;
 use crate::verify::replicas::source::{self, PartitionRef, ReplicaStarts};
 
-/// `DescribeConfigs`' type of a topic.
+/// The resource type of a topic in DescribeConfigs.
 const TOPIC_RESOURCE: i8 = 2;
 const CLEANUP_POLICY: &str = "cleanup.policy";
-/// How long a broker may take to say where its copies begin, while the others wait.
+/// The timeout for a broker's start offsets, which the whole comparison waits for.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// So many topics are asked about in one request.
+/// The maximum number of topics in one request.
 const TOPICS_MAX: usize = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) tasks: Vec<Task>,
-    /// Copies that cannot be read, and why.
+    /// The replicas that cannot be read, with the reason.
     pub(super) unread: Vec<(TopicPartition, i32, String)>,
-    /// Topics that were asked for and are not there.
+    /// Whether a requested topic is missing or has an error.
     pub(super) is_incomplete: bool,
 }
 
-/// Asks the cluster; all topics where none is named.
+/// Surveys the named topics, or all topics if `names` is empty.
 pub(super) async fn survey(
     cluster: &Cluster,
     names: &[String],
@@ -61,7 +61,7 @@ pub(super) async fn survey(
     let partitions = partitions(&topics);
     let ends = offsets(cluster, &partitions, LATEST).await;
     let starts = Starts::query(cluster, &partitions).await;
-    // Asked last: the logs' starts have only moved on since.
+    // Query these last: log start offsets only advance, so a stale value could falsely suggest remote storage.
     let first = offsets(cluster, &partitions, EARLIEST).await;
     for (partition, topic, one) in &partitions {
         if let (Some(&first), Some(leader)) = (first.get(partition), one.leader)
@@ -106,7 +106,7 @@ fn partitions<'a>(topics: &[&'a TopicMetadata]) -> Partitions<'a> {
     found
 }
 
-/// The log's start or the high watermark of partitions that are led.
+/// The log start offset or high watermark of each partition that has a leader.
 async fn offsets(
     cluster: &Cluster,
     partitions: &Partitions<'_>,
@@ -124,13 +124,13 @@ async fn offsets(
     found.into_iter().filter_map(end).collect()
 }
 
-/// Where copies begin, by broker; or why a broker does not say.
+/// The start offsets of each broker's replicas, or the broker's error.
 struct Starts {
     found: BTreeMap<BrokerId, Result<ReplicaStarts, String>>,
 }
 
 impl Starts {
-    /// Asks all brokers side by side.
+    /// Queries all brokers concurrently.
     async fn query(cluster: &Cluster, partitions: &Partitions<'_>) -> Self {
         let mut by_broker: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for (partition, _, one) in partitions {
@@ -179,7 +179,7 @@ impl Starts {
     }
 }
 
-/// Which topics are compacted.
+/// The names of the compacted topics.
 async fn compacted(
     cluster: &Cluster,
     topics: &[&TopicMetadata],

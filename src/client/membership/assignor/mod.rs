@@ -1,9 +1,8 @@
-//! Who gets which partitions, decided by the leader of a classic group: range, roundrobin, sticky and
-//! cooperative-sticky, by Kafka's names and to the same ends.
+//! The client-side assignors that the leader of a classic group runs: range, roundrobin, sticky and cooperative-sticky.
 //!
-//! Every partition of a topic that a member subscribes to gets exactly one owner among those members; with
-//! cooperative-sticky one that must first be given up gets none in this round. Members and topics are taken in an order
-//! of their own, so that the same question has one answer.
+//! Every partition of a subscribed topic is assigned to exactly one of its subscribers, except that cooperative-sticky
+//! leaves a partition unassigned until its previous owner has revoked it. Members and topics are sorted, so the result
+//! is deterministic.
 
 mod sticky;
 
@@ -11,27 +10,27 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// A partition, by its topic's name and its number.
+/// A topic name and a partition number.
 pub(crate) type PartitionKey = (Arc<str>, i32);
 
 /// How many partitions each topic has.
 pub(crate) type PartitionCounts = BTreeMap<Arc<str>, i32>;
 
-/// A way of sharing partitions.
+/// A partition assignment strategy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Assignor {
-    /// Each topic is cut into runs, one a member; the same members get the same partitions of every topic.
+    /// Divides each topic into contiguous ranges, so that a member gets the same partitions of every topic.
     Range,
-    /// All partitions of all topics are dealt one by one.
+    /// Assigns the partitions of all topics in turn.
     RoundRobin,
-    /// As even as can be, moving as little as can be.
+    /// Balances the assignment while moving as few partitions as possible.
     Sticky,
-    /// The same, and members keep reading what they keep while the rest moves.
+    /// Like `Sticky`, but members keep consuming their retained partitions during a rebalance.
     CooperativeSticky,
 }
 
 impl Assignor {
-    /// Kafka's name.
+    /// The protocol name used in JoinGroup.
     #[must_use]
     pub(crate) fn name(self) -> &'static str {
         match self {
@@ -42,7 +41,7 @@ impl Assignor {
         }
     }
 
-    /// By Kafka's name, or by that of Java's class.
+    /// Accepts the protocol name or the Java class name.
     #[must_use]
     pub(crate) fn from_name(name: &str) -> Option<Self> {
         let class = name.strip_prefix("org.apache.kafka.clients.consumer.").unwrap_or(name);
@@ -61,7 +60,7 @@ impl Assignor {
         self == Self::CooperativeSticky
     }
 
-    /// What each of `members` gets, in the order of `members`.
+    /// The assignment of each member, in the order of `members`.
     pub(crate) fn assign(self, members: &[Subscriber], layout: &PartitionCounts) -> Vec<Vec<PartitionKey>> {
         let order = in_order(members);
         match self {
@@ -75,19 +74,19 @@ impl Assignor {
     }
 }
 
-/// What a member said when it joined.
+/// A member's subscription, as sent in JoinGroup.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Subscriber {
     pub(crate) member_id: String,
     pub(crate) instance_id: Option<String>,
     pub(crate) topics: BTreeSet<Arc<str>>,
-    /// What it had before.
+    /// Its previous assignment.
     pub(crate) owned: Vec<PartitionKey>,
-    /// In which generation it had that; -1 where it does not say.
+    /// The generation of `owned`, or -1 if unknown.
     pub(crate) generation: i32,
 }
 
-/// Members in Kafka's order: static ones first, by their instance ids, then the others, by their member ids.
+/// Sorts members as Kafka does: static members by instance id, then the others by member id.
 fn in_order(members: &[Subscriber]) -> Vec<usize> {
     let mut order: Vec<usize> = (0..members.len()).collect();
     order.sort_by(|&a, &b| {
@@ -110,7 +109,7 @@ fn range(members: &[Subscriber], order: &[usize], layout: &PartitionCounts) -> V
         let mut left = count.max(0);
         let mut first = 0;
         for (nth, &member) in subscribed.iter().enumerate() {
-            // The first ones get one more where it does not come out even.
+            // If the division has a remainder, the first members get one more.
             let behind = i32::try_from(subscribed.len() - nth).unwrap_or(i32::MAX);
             let take = left / behind + i32::from(left % behind != 0);
             shares[member].extend((first..first + take).map(|partition| (Arc::clone(topic), partition)));
@@ -190,7 +189,7 @@ mod tests {
         let members = [member("a", &["t"]), member("b", &["t", "u"]), member("c", &["t", "u", "v"])];
         let shares = Assignor::RoundRobin.assign(&members, &layout(&[("t", 1), ("u", 2), ("v", 3)]));
         assert_eq!(text(&shares), ["t0", "u0", "u1 v0 v1 v2"]);
-        // A topic that nobody wants is nobody's.
+        // A topic without subscribers is not assigned.
         let shares = Assignor::RoundRobin.assign(&[member("a", &["t"])], &layout(&[("x", 2)]));
         assert_eq!(text(&shares), [""]);
     }

@@ -1,27 +1,26 @@
-//! Sharing evenly while moving little: what each member had stays with it as far as the balance allows.
+//! The sticky assignor: members keep their previous partitions as far as balance allows.
 //!
-//! Where all members subscribe to the same topics, nobody gets two partitions more than another, and no more
-//! partitions move than that takes. Where subscriptions differ, no single move of a partition could make any two
-//! members more even.
+//! If all members have the same subscription, their partition counts differ by at most one, and no more partitions move
+//! than necessary. Otherwise, no single move can improve the balance between any two members.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use super::{PartitionCounts, PartitionKey, Subscriber};
 
-/// Who owns what, while it is being worked out.
+/// The assignment being computed.
 struct Balance<'a> {
     members: &'a [Subscriber],
     shares: Vec<BTreeSet<PartitionKey>>,
-    /// How many each has, and its place in the order; its index.
+    /// (partition count, rank, index) of each member.
     loads: BTreeSet<(usize, usize, usize)>,
-    /// A member's place in the order.
+    /// Each member's rank in the sort order.
     places: Vec<usize>,
-    /// Who wants a topic.
+    /// The subscribers of each topic.
     wanted_by: BTreeMap<Arc<str>, Vec<usize>>,
 }
 
-/// An even sharing near to what members had.
+/// Computes a balanced assignment close to the previous one.
 pub(super) fn assign(
     members: &[Subscriber],
     order: &[usize],
@@ -40,7 +39,7 @@ pub(super) fn assign(
             }
         }
     }
-    // Those that few can take come first.
+    // Assign partitions with the fewest subscribers first.
     unowned.sort_by_cached_key(|part| (balance.wanted_by.get(&part.0).map_or(0, Vec::len), part.clone()));
     for part in unowned {
         if let Some(member) = balance.least_loaded(&part.0) {
@@ -51,7 +50,7 @@ pub(super) fn assign(
     balance.shares.into_iter().map(|share| share.into_iter().collect()).collect()
 }
 
-/// Takes out what another member still has: it is given up first, and goes to its new owner in the round after.
+/// Removes partitions that another member still owns. They are revoked first and reassigned in the next rebalance.
 pub(super) fn without_moving_partitions(
     members: &[Subscriber],
     shares: Vec<Vec<PartitionKey>>,
@@ -77,7 +76,7 @@ pub(super) fn without_moving_partitions(
     shares.into_iter().enumerate().map(filter).collect()
 }
 
-/// Who had each partition, by the newest generation; `None` where two claim it in the same one.
+/// The previous owner of each partition, by highest generation; `None` if two members claim it in the same generation.
 fn owners(members: &[Subscriber]) -> HashMap<PartitionKey, Option<usize>> {
     let mut claims: HashMap<PartitionKey, (i32, Option<usize>)> = HashMap::new();
     for (index, member) in members.iter().enumerate() {
@@ -128,21 +127,21 @@ impl<'a> Balance<'a> {
         self.loads.insert((self.shares[member].len(), self.places[member], member));
     }
 
-    /// The member with the fewest partitions among those that want `topic`.
+    /// The least loaded subscriber of `topic`.
     fn least_loaded(&self, topic: &str) -> Option<usize> {
-        // Where everybody wants it, this ends at the first.
+        // If all members subscribe to it, this stops at the first.
         self.loads
             .iter()
             .find(|&&(_, _, member)| self.members[member].topics.contains(topic))
             .map(|&(_, _, member)| member)
     }
 
-    /// Moves one partition from who has most to one that has two fewer; false where there is none such.
+    /// Moves one partition from a member to one that has at least two fewer. Returns false if there is no such move.
     fn level(&mut self) -> bool {
         let Some(&(least, _, _)) = self.loads.first() else { return false };
         let found = self.loads.iter().rev().take_while(|(load, _, _)| *load >= least + 2).find_map(
             |&(load, _, from)| {
-                // One partition of each topic stands for all of them: who may take it is the same.
+                // All partitions of a topic have the same candidates, so check only one of each.
                 let mut topic: Option<&Arc<str>> = None;
                 for part in self.shares[from].iter().rev() {
                     if topic == Some(&part.0) {
@@ -172,7 +171,7 @@ mod tests {
     use super::super::{Assignor, Subscriber};
     use super::*;
 
-    /// A generator of the test's own: seeds make the same case again.
+    /// A seeded generator, so that cases are reproducible.
     struct Dice(u64);
 
     impl Dice {
@@ -204,7 +203,7 @@ mod tests {
         let all: Vec<(&str, i32)> = (0..4).map(|n| ("t", n)).collect();
         let members = [with_owned("a", &["t"], &all, 3), member("b", &["t"])];
         let shares = Assignor::CooperativeSticky.assign(&members, &layout(&[("t", 5)]));
-        // t4 is new and goes to b at once; what a gives up waits for the next round.
+        // t4 is new and goes to b immediately; the partitions that a revokes wait for the next rebalance.
         assert_eq!(numbers(&shares), [vec![0, 1, 2], vec![4]]);
         let members = [with_owned("a", &["t"], &all[..3], 4), with_owned("b", &["t"], &[("t", 4)], 4)];
         let shares = Assignor::CooperativeSticky.assign(&members, &layout(&[("t", 5)]));
@@ -253,7 +252,7 @@ mod tests {
                 }
                 assert!(rounds < 3, "seed {seed}: the second round settles");
             }
-            // Where nothing changed, nothing moves.
+            // If nothing changed, nothing moves.
             let again = Assignor::CooperativeSticky.assign(&members, &layout);
             let owned: Vec<Vec<PartitionKey>> = members.iter().map(|member| member.owned.clone()).collect();
             assert_eq!(again, owned, "seed {seed}");

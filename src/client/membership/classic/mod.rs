@@ -1,14 +1,14 @@
-//! The classic protocol, from a member's side: join, let the leader share out, sync, and heartbeat.
+//! The member side of the classic group protocol: JoinGroup, assignment by the leader, SyncGroup and Heartbeat.
 //!
 //! ```text
-//!            joined as leader          layout known
-//! Unjoined ──────────────────► Sharing ─────────────► Syncing ──► Stable
+//!            joined as leader          counts known
+//! Unjoined ──────────────────► Assigning ───────────► Syncing ──► Stable
 //!    ▲   └──── joined ───────────────────────────────────┘          │
 //!    │                                                              │ the group rebalances
-//!    └── everything is let go (eager) ◄── Releasing ◄───────────────┘
+//!    └── all revoked (eager) ◄─────────── Releasing ◄───────────────┘
 //! ```
-//! With a cooperative assignor nothing is let go before joining: what the new share lacks is released afterwards, and
-//! the member joins again so that it can be given to others. An eager member joins with nothing in hand.
+//! An eager member revokes all its partitions before it rejoins. A cooperative member keeps them, revokes afterward
+//! only those missing from its new assignment, and then rejoins so that they can be reassigned.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,7 +30,6 @@ use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;
 
-/// Kafka's name for groups of consumers.
 const PROTOCOL_TYPE: &str = "consumer";
 
 /// A member of a classic group.
@@ -44,41 +43,41 @@ pub(super) struct Classic {
     member_id: Str,
     generation: i32,
     assignor: Option<Assignor>,
-    /// What the reader may read.
+    /// The partitions that the application may read.
     owned: BTreeSet<PartitionKey>,
-    /// What it had in the last generation, for assignors that keep it.
+    /// The assignment of the previous generation, for sticky assignors.
     previous: Vec<PartitionKey>,
-    /// Where this member led the group: the topics it shared out, and their partitions then.
+    /// If this member is the leader, the partition counts that its assignment was based on.
     assigned_counts: Option<PartitionCounts>,
     next_heartbeat: Duration,
-    /// The group has moved on while the reader lets go.
+    /// A rebalance began while another step was in progress.
     must_rejoin: bool,
 }
 
 #[derive(Debug)]
 enum State {
-    /// Outside, and may join from this time on.
+    /// Not in the group; may join from this time on.
     Unjoined(Duration),
     Joining,
-    /// The leader needs to know what there is before it shares out.
+    /// The leader is fetching partition counts to compute the assignment.
     Assigning(Vec<JoinGroupResponseMember>),
-    /// To be sent, with the leader's shares.
+    /// SyncGroup is ready to be sent, with the assignments if this member is the leader.
     Synced(Vec<SyncGroupRequestAssignment>),
     Syncing,
     Stable,
-    /// The reader lets these go; then this share is what it has.
+    /// The application is revoking `gone`.
     Releasing {
         gone: BTreeSet<PartitionKey>,
         then: AfterRevoke,
     },
-    /// The reader has been away for too long.
+    /// The application exceeded `max.poll.interval.ms`.
     Paused,
 }
 
 #[derive(Debug)]
 enum AfterRevoke {
     Join,
-    /// Takes what is new, and joins again for what others may have now.
+    /// Adopt this assignment, then rejoin so that the revoked partitions can be reassigned.
     Take(BTreeSet<PartitionKey>),
 }
 
@@ -102,7 +101,7 @@ impl Classic {
         }
     }
 
-    /// Whether partitions are kept while the group rebalances: only where every assignor can.
+    /// Partitions are kept during a rebalance only if every configured assignor is cooperative.
     fn is_cooperative(&self) -> bool {
         self.options.assignors.iter().all(|assignor| assignor.is_cooperative())
     }
@@ -196,7 +195,7 @@ impl Classic {
         self.state = if leads { State::Assigning(response.members) } else { State::Synced(Vec::new()) };
     }
 
-    /// The leader's part: who gets what.
+    /// Computes the assignment, as the group leader.
     fn assign_partitions(&mut self, now: Duration, answer: Result<Response, ClientError>) {
         let State::Assigning(members) = std::mem::replace(&mut self.state, State::Unjoined(now)) else {
             return;
@@ -253,7 +252,7 @@ impl Classic {
         self.state = State::Releasing { gone, then };
     }
 
-    /// The group rebalances, or this member wants it to.
+    /// Joins a rebalance, or triggers one.
     fn rejoin(&mut self, now: Duration) {
         if self.owned.is_empty() || self.is_cooperative() {
             self.state = State::Unjoined(now);
@@ -262,7 +261,7 @@ impl Classic {
         }
     }
 
-    /// What was owned is others' already.
+    /// Drops all partitions without revoking them, because they have already been reassigned.
     fn lose(&mut self, now: Duration) {
         self.generation = -1;
         self.previous.clear();
@@ -273,7 +272,7 @@ impl Classic {
         }
     }
 
-    /// What a refusal of Join or Sync comes to.
+    /// Handles an error code in a JoinGroup or SyncGroup response.
     fn on_error(&mut self, now: Duration, code: ErrorCode) {
         match code {
             ErrorCode::UnknownMemberId => {
@@ -361,7 +360,7 @@ impl Protocol for Classic {
                 self.on_heartbeat(now, Ok(ErrorCode::from_wire(response.error_code)));
             }
             (_, Err(error)) => self.on_heartbeat(now, Err(error)),
-            // An answer to a question of before: the state has moved on without it.
+            // A stale response to a request from an earlier state.
             (_, Ok(_)) => {}
         }
     }
@@ -376,12 +375,12 @@ impl Protocol for Classic {
                 self.owned.retain(|part| !gone.contains(part));
                 if let AfterRevoke::Take(share) = then {
                     self.take(share);
-                    // What was let go can be given to another only in a new generation.
+                    // Revoked partitions can be reassigned only in a new generation.
                     self.must_rejoin = true;
                     self.state = State::Stable;
                 }
             }
-            // What it let go was lost before it had.
+            // The partitions were lost before the revocation finished.
             state => self.state = state,
         }
     }
@@ -445,14 +444,14 @@ impl Protocol for Classic {
     }
 }
 
-/// What the leader heard of a member; one that cannot be understood gets nothing.
+/// Decodes a member's subscription. A member whose subscription is malformed gets no partitions.
 fn subscriber(assignor: Assignor, member: &JoinGroupResponseMember) -> Subscriber {
     let instance = member.group_instance_id.as_deref();
     let read = read_subscription(assignor, &member.member_id, instance, member.metadata.clone());
     read.unwrap_or_else(|| Subscriber { member_id: member.member_id.to_string(), ..Default::default() })
 }
 
-/// Every topic that some member wants.
+/// The topics that any member subscribes to.
 fn topics_of(assignor: Option<Assignor>, members: &[JoinGroupResponseMember]) -> Vec<Arc<str>> {
     let Some(assignor) = assignor else { return Vec::new() };
     let topics: BTreeSet<Arc<str>> =

@@ -1,4 +1,4 @@
-//! A member of a classic group against answers that a coordinator could give, no clock and no socket.
+//! The classic member state machine against scripted responses, without a clock or socket.
 
 use bytes::Bytes;
 use klamm_net::outgoing::ConnectionError;
@@ -58,7 +58,7 @@ fn heartbeat_answer(code: ErrorCode) -> Result<Response, ClientError> {
     Ok(Response::Heartbeat(HeartbeatResponse { error_code: code.code(), ..Default::default() }))
 }
 
-/// Joins as a follower and gets `share`; what that tells is left in the queue.
+/// Joins as a follower and is assigned `share`. The notification stays in the queue.
 fn settle(member: &mut Classic, now: Duration, generation: i32, share: &[i32]) {
     let assignor = member.options.assignors[0];
     assert!(matches!(asked(member, now), Call::Join(_)));
@@ -97,7 +97,7 @@ fn the_leader_shares_out_what_all_members_want() {
         let member = JoinGroupResponseMember { member_id: id.into(), metadata, ..Default::default() };
         answer.members.push(member);
     }
-    // One that nobody can understand gets nothing, and holds nobody up.
+    // A member with a malformed subscription gets nothing and does not block the others.
     let strange = Bytes::from_static(b"?");
     answer.members.push(JoinGroupResponseMember {
         member_id: "c".into(),
@@ -122,7 +122,7 @@ fn an_eager_member_lets_everything_go_before_it_joins_again() {
     assert!(matches!(asked(&mut member, at(3)), Call::Heartbeat(_)));
     member.on_response(at(3), heartbeat_answer(ErrorCode::RebalanceInProgress));
     assert_eq!(notifications(&mut member), Notification::Revoke(parts(&[0, 1])));
-    // While the reader commits, the member stays alive.
+    // Heartbeats continue while the application commits.
     assert!(matches!(asked(&mut member, at(6)), Call::Heartbeat(_)));
     member.on_response(at(6), heartbeat_answer(ErrorCode::RebalanceInProgress));
     member.released(at(7));

@@ -1,8 +1,8 @@
-//! KIP-848 from a member's side: the coordinator says what this member shall have; the member lets go of what it
-//! shall not, takes the rest, and says so with its next heartbeat.
+//! The member side of the consumer group protocol (KIP-848). The coordinator sends a target assignment; the member
+//! revokes what it must, adopts the rest, and acknowledges that in its next heartbeat.
 //!
-//! A heartbeat carries what has changed since the last one that was answered; after any failure it carries everything.
-//! Partitions are named by topic ids: what they are called is asked before anything is done with them.
+//! A heartbeat contains only the fields that changed since the last successful one, or all fields after a failure.
+//! Assignments use topic ids, which are resolved to names before they are applied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,14 +24,13 @@ use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;
 
-/// The epochs that say hello and goodbye.
+/// The member epochs that join and leave the group.
 const JOINING: i32 = 0;
 const LEAVING: i32 = -1;
 const LEAVING_STATIC: i32 = -2;
-/// How often names of topic ids are asked for again that nobody knew.
+/// The delay before looking up unresolved topic ids again.
 const NAME_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
 
-/// A partition by its topic's id.
 type TopicIdPartition = (Uuid, i32);
 
 /// A member of a group of type `consumer`.
@@ -46,26 +45,26 @@ pub(super) struct Reconciling {
     epoch: i32,
     names: BTreeMap<Uuid, Arc<str>>,
     lookup_names_at: Duration,
-    /// What the reader may read.
+    /// The partitions that the application may read.
     owned: BTreeSet<TopicIdPartition>,
-    /// What the coordinator wants, where that is not reached yet.
+    /// The target assignment, until it is reached.
     target: Option<BTreeSet<TopicIdPartition>>,
-    /// What the reader is letting go.
+    /// The partitions that the application is revoking.
     releasing: Option<BTreeSet<TopicIdPartition>>,
     heartbeat_interval: Duration,
     next_heartbeat: Duration,
-    /// The next heartbeat tells everything.
+    /// The next heartbeat includes all fields.
     sends_all: bool,
-    /// The next heartbeat tells what is owned.
+    /// The next heartbeat includes the owned partitions.
     sends_owned: bool,
     sends_topics: bool,
     is_paused: bool,
-    /// Whether anybody has been told that the group has settled.
+    /// Whether the application has been notified of an assignment, even an empty one.
     has_assignment: bool,
 }
 
 impl Reconciling {
-    /// `regex` is for the broker to match; `member_id` is unique in the world.
+    /// The broker evaluates `regex`. `member_id` must be globally unique.
     pub(super) fn new(
         group: &str,
         member_id: &str,
@@ -164,7 +163,7 @@ impl Reconciling {
         let error: ClientError = BrokerError { code, about: format!("group {}", self.group), message }.into();
         match code {
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => self.lose(now),
-            // The member that had the instance id is given until its session ends to come back.
+            // A missing topic ACL may still be granted, so that error is retried too.
             code if code.is_retriable() || code == ErrorCode::TopicAuthorizationFailed => {
                 self.failed(now, error);
             }
@@ -195,7 +194,7 @@ impl Reconciling {
         parts.iter().filter_map(named).collect()
     }
 
-    /// One step nearer to the target; `None` where there is nothing to do, or the reader is doing it.
+    /// The next step toward the target assignment; `None` if there is none, or a revocation is in progress.
     fn reconcile(&mut self, now: Duration) -> Option<Step> {
         if self.releasing.is_some() {
             return None;
@@ -267,7 +266,7 @@ impl Protocol for Reconciling {
     fn released(&mut self, now: Duration) {
         let Some(gone) = self.releasing.take() else { return };
         self.owned.retain(|part| !gone.contains(part));
-        // The coordinator gives them to others once it hears of it.
+        // The coordinator reassigns them once a heartbeat acknowledges the revocation.
         self.sends_owned = true;
         self.next_heartbeat = now;
     }
@@ -298,7 +297,7 @@ impl Protocol for Reconciling {
     }
 
     fn leave_request(&self) -> Option<LeaveRequest> {
-        // The id is ours: even a first heartbeat whose answer never came may have made us a member.
+        // The client generates the member id, so even an unanswered first heartbeat may have joined the group.
         let is_static = self.options.instance_id.is_some();
         Some(LeaveRequest::Reconciling(ConsumerGroupHeartbeatRequest {
             group_id: self.group.clone(),

@@ -1,4 +1,4 @@
-//! A member of a KIP-848 group against answers that a coordinator could give, no clock and no socket.
+//! The KIP-848 member state machine against scripted responses, without a clock or socket.
 
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::messages::consumer_group_heartbeat_response::TopicPartitions as Given;
@@ -100,7 +100,7 @@ fn what_is_to_go_goes_before_anything_comes_and_is_reported_at_once() {
     assert_eq!(owned(&heartbeat(&mut member, at(5))), None);
     answer(&mut member, at(5), 4, Some(&[1, 2]));
     assert_eq!(notifications(&mut member, at(5)), Notification::Revoke(parts(&[0])));
-    // The reader takes its time: heartbeats go on, and still say nothing new.
+    // While the application revokes, heartbeats continue and report no change.
     assert_eq!(owned(&heartbeat(&mut member, at(10))), None);
     answer(&mut member, at(10), 4, None);
     member.released(at(11));

@@ -1,16 +1,16 @@
-//! Stopping at an error that every further record would meet too, so that the caller can say how far it got.
+//! Halts the producer on an error that every later record would hit too, so that the caller can report how far it got.
 
 use super::super::delivery::{DeliveryCause, DeliveryError};
 use super::Sender;
 
-/// What a fatal error does to the other batches.
+/// The effect of a fatal error on other batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Halt {
-    /// Nothing: a producer that lives long tries each batch for as long as it may.
+    /// None: a long-running producer retries each batch until its timeout.
     Never,
-    /// The first one ends them all.
+    /// The first fatal error fails all batches.
     OnFatalError,
-    /// That has happened; nothing is sent any more.
+    /// A fatal error has occurred, and nothing more is sent.
     Halted,
 }
 
@@ -21,7 +21,7 @@ impl Sender {
         }
     }
 
-    /// Whether nothing is sent any more. Then everything that waits is given up.
+    /// Whether the producer has halted. If so, fails all waiting batches.
     pub(super) fn has_halted(&mut self) -> bool {
         let has_halted = self.halt == Halt::Halted;
         if has_halted {
@@ -30,7 +30,7 @@ impl Sender {
         has_halted
     }
 
-    /// Fails the batches that wait for the `chosen` topics.
+    /// Fails the waiting batches of the `chosen` topics.
     pub(super) fn fail_waiting(&mut self, chosen: impl Fn(usize) -> bool, cause: &DeliveryCause) {
         let is_chosen = |&queue: &usize| chosen(self.routes[queue].topic);
         let queues: Vec<usize> = self.active.iter().copied().filter(is_chosen).collect();
@@ -39,7 +39,7 @@ impl Sender {
         }
     }
 
-    /// Fails the batches that wait for one partition.
+    /// Fails the waiting batches of one partition.
     pub(super) fn fail_queue(&mut self, queue: usize, cause: &DeliveryCause) {
         let batches: Vec<_> = self.routes[queue].queue.take_all_waiting().collect();
         for batch in batches {

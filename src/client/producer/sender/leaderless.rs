@@ -1,4 +1,4 @@
-//! Records that wait for a partition without a leader: when that is reported, and when they are given up.
+//! Reports and times out records that are waiting for a leaderless partition.
 
 use std::time::Duration;
 
@@ -7,10 +7,9 @@ use super::Sender;
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 
-/// An ordinary election is over by then.
+/// A normal leader election completes within this time.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 
-/// The wait of one partition.
 pub(super) struct Leaderless {
     pub(super) why: ClientError,
     since: Duration,
@@ -18,7 +17,7 @@ pub(super) struct Leaderless {
 }
 
 impl Sender {
-    /// Compares the queues of a topic with its new metadata.
+    /// Checks a topic's queues against its new metadata.
     pub(super) fn check_leaders(&mut self, topic: usize, metadata: &TopicMetadata) {
         for (number, queue) in (0..).zip(self.topics[topic].queues.clone()) {
             let route = &mut self.routes[queue];

@@ -1,7 +1,7 @@
-//! The task that gets batches to their leaders: one loop over events, all state in one place.
+//! The sender task: one event loop that owns all queues and sends batches to their leaders.
 //!
-//! Everything slow (connecting, metadata, waiting for an answer) is a task of its own that ends in an event;
-//! the loop itself only decides and queues requests, so that the order of requests is the order of decisions.
+//! Slow operations (connecting, metadata, awaiting a response) run in their own tasks and finish with an event. The
+//! loop itself never waits, so requests are sent in the order in which it decides on them.
 
 mod halt;
 mod leaderless;
@@ -37,41 +37,39 @@ use crate::config::{Acks, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 
-/// The first Produce version that names topics by their ids alone.
+/// The first Produce version that identifies topics by id only.
 const TOPIC_IDS_FROM: i16 = 13;
-/// The first Produce version with which leaders tell the coordinator of their partitions.
+/// The first Produce version with which the leader adds partitions to the transaction.
 const ADDS_PARTITIONS_FROM: i16 = 12;
 
-/// What the loop hears.
 pub(super) enum Event {
-    /// A topic was opened: its partitions become the next queues. What is heard of it later is told to `newest`.
+    /// A topic was opened; its partitions take the next queue indexes. Metadata updates are published to `newest`.
     Opened {
         topic: Arc<TopicMetadata>,
         newest: watch::Sender<Arc<TopicMetadata>>,
     },
-    /// A topic has more partitions than before: the new ones become the next queues.
+    /// A topic has new partitions, which take the next queue indexes.
     PartitionsAdded {
         topic: usize,
         metadata: Arc<TopicMetadata>,
     },
-    /// A batch for a queue.
     Sealed {
         queue: usize,
         batch: Batch,
     },
-    /// A transaction begins: nothing is on its way.
+    /// A transaction begins. No batch is queued or in flight.
     Begin {
         identity: ProducerIdAndEpoch,
         adder: Option<PartitionAdder>,
     },
-    /// The coordinator has been told of the partitions of these queues, or not.
+    /// The result of AddPartitionsToTxn for these queues.
     Added {
         queues: Vec<usize>,
         outcome: Result<(), ClientError>,
     },
-    /// The transaction is not wanted any more.
+    /// The caller is aborting the transaction.
     AbortTransaction,
-    /// Answer once nothing is on its way.
+    /// Reply once no batch is queued or in flight.
     Flush(oneshot::Sender<FlushResult>),
     Response {
         broker: BrokerId,
@@ -95,7 +93,6 @@ pub(super) enum Event {
     ReportWaits(fn(&ClientError)),
 }
 
-/// The loop's state.
 pub(super) struct Sender {
     cluster: Cluster,
     options: ProducerOptions,
@@ -103,7 +100,7 @@ pub(super) struct Sender {
     pool: Pool,
     budget: Arc<Budget>,
     deliveries: mpsc::UnboundedSender<Delivery>,
-    /// Weak, so that the loop ends when the producer is gone.
+    /// Weak, so that the loop ends when the producer is dropped.
     events: mpsc::WeakUnboundedSender<Event>,
     topics: Vec<Topic>,
     routes: Vec<Route>,
@@ -111,13 +108,13 @@ pub(super) struct Sender {
     active: BTreeSet<usize>,
     brokers: HashMap<BrokerId, BrokerState>,
     identity: ProducerIdState,
-    /// Of a producer that has transactions, once the first has begun.
+    /// Set once a transactional producer has begun its first transaction.
     transaction: Option<Transaction>,
     halt: Halt,
-    /// Is told why records wait for a leader.
+    /// Called when records have to wait for a leader.
     report_wait: fn(&ClientError),
     flushes: Vec<oneshot::Sender<FlushResult>>,
-    /// When it was last looked for what can be sent: what was due then is not due again.
+    /// When the queues were last checked. Anything due before then needs no timer.
     checked_at: Duration,
 }
 
@@ -126,17 +123,17 @@ struct Topic {
     id: Uuid,
     /// The queue of each partition.
     queues: Vec<usize>,
-    /// Where the producer sees what is heard of the topic.
+    /// Publishes metadata updates to the producer.
     newest: watch::Sender<Arc<TopicMetadata>>,
     is_refreshing: bool,
     failures: u32,
-    /// Not before this time.
+    /// The earliest time of the next metadata refresh.
     refresh_at: Duration,
-    /// By this time at the latest: partitions are added while nothing fails.
+    /// The latest time of the next refresh, which detects added partitions even if nothing fails.
     stale_at: Duration,
 }
 
-/// One partition: its queue and where it leads.
+/// A partition's queue and its leader.
 struct Route {
     topic: usize,
     partition: i32,
@@ -152,13 +149,13 @@ struct BrokerState {
     is_connecting: bool,
     limit: RequestLimit,
     in_flight: usize,
-    /// Ends when the newest answer that is awaited has been heard: the next one is heard behind it, so that batches of
-    /// a partition are reported in their order.
+    /// Resolves when the latest pending response has been forwarded. Each response waits for the previous one, so that
+    /// a partition's batches are reported in order.
     newest: Option<oneshot::Receiver<()>>,
 }
 
 enum ProducerIdState {
-    /// None is being asked for; not before this time.
+    /// No request is in flight; the next may be sent at `request_at`.
     Idle {
         request_at: Duration,
         failures: u32,
@@ -198,7 +195,7 @@ impl Sender {
         }
     }
 
-    /// Runs until the producer is gone and no answer is due.
+    /// Runs until the producer is dropped and no response is pending.
     pub(super) async fn run(mut self, mut events: mpsc::UnboundedReceiver<Event>) {
         let clock = Arc::clone(self.cluster.clock());
         loop {
@@ -250,9 +247,9 @@ impl Sender {
         }
     }
 
-    /// Runs `work` beside the loop; what it ends in is heard.
+    /// Runs `work` in its own task and sends its result to the loop.
     fn spawn_task(&self, work: impl Future<Output = Event> + Send + 'static) {
-        // A producer that is gone has nothing more to be told, but for batches: they end in `run`.
+        // After the producer is dropped, no new work is started.
         if let Some(events) = self.events.upgrade() {
             task::spawn(async move {
                 let _ = events.send(work.await);
@@ -275,7 +272,7 @@ impl Sender {
         self.grow(topic, metadata);
     }
 
-    /// Adds the queues of partitions that are not known yet. The producer numbers them alike.
+    /// Adds queues for new partitions. The producer assigns the same indexes.
     fn grow(&mut self, topic: usize, metadata: &TopicMetadata) {
         let queues = &mut self.topics[topic].queues;
         for partition in metadata.partitions.iter().skip(queues.len()) {
@@ -289,8 +286,6 @@ impl Sender {
             });
         }
     }
-
-    // --- sending ---
 
     fn send_ready(&mut self) {
         let now = self.now();
@@ -319,14 +314,14 @@ impl Sender {
         }
     }
 
-    /// Fills requests to one broker until its window or the queues are exhausted.
+    /// Sends requests to one broker until its in-flight limit is reached or no batch is ready.
     fn send_to(&mut self, broker: BrokerId, mut queues: Vec<usize>, now: Duration) {
         let broker_state = self.brokers.entry(broker).or_default();
         if broker_state.limit == RequestLimit::Requesting {
             return;
         }
         let Some(connection) = broker_state.connection.clone().filter(|c| c.broken().is_none()) else {
-            // Another process may answer next.
+            // The next connection may reach a different process with a different limit.
             (broker_state.connection, broker_state.limit) = (None, RequestLimit::NotRequested);
             if !std::mem::replace(&mut broker_state.is_connecting, true) {
                 let cluster = self.cluster.clone();
@@ -350,10 +345,10 @@ impl Sender {
         }
     }
 
-    /// One batch of each queue, as many as fit a request.
+    /// Takes one batch from each queue, as many as fit in a request.
     fn take_batches(&mut self, queues: &mut [usize], limit: RequestLimit) -> Vec<(usize, u64, bytes::Bytes)> {
         let (mut taken, mut size) = (Vec::new(), 0);
-        // Who was first last time is last this time.
+        // Rotate for fairness.
         queues.rotate_left(usize::from(queues.len() > 1));
         for &queue in queues.iter() {
             let weight = self.routes[queue].queue.next_weight();
@@ -460,8 +455,6 @@ impl Sender {
         }
     }
 
-    // --- time ---
-
     fn expire(&mut self) {
         let (now, timeout) = (self.now(), self.options.delivery_timeout);
         let active: Vec<usize> = self.active.iter().copied().collect();
@@ -472,7 +465,7 @@ impl Sender {
         }
     }
 
-    /// When something is to be done though nothing is heard.
+    /// The next timer deadline.
     fn wake_at(&self) -> Option<Duration> {
         let now = self.checked_at;
         let routes = self.active.iter().map(|&queue| &self.routes[queue]);
@@ -481,7 +474,7 @@ impl Sender {
             wakes.extend(route.queue.expires_at(self.options.delivery_timeout));
             let send_at = route.queue.send_at(&self.rules);
             match route.leader {
-                // What could be sent by now waits for an answer or a connection, which are heard.
+                // A batch that is already due is waiting for a response or a connection, which are events.
                 Some(_) => wakes.extend(send_at.filter(|&at| at > now)),
                 None if self.topics[route.topic].is_refreshing => {}
                 None => wakes.extend(send_at.map(|at| at.max(self.topics[route.topic].refresh_at))),

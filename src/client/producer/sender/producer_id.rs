@@ -1,4 +1,4 @@
-//! Who the broker takes the producer for: a producer id of its own, or that of a transactional id.
+//! Obtains the producer id and epoch, from InitProducerId or from the current transaction.
 
 use std::time::Duration;
 

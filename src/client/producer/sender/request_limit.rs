@@ -1,8 +1,8 @@
-//! A broker's `socket.request.max.bytes`.
+//! Detects batches that exceed a broker's `socket.request.max.bytes`.
 //!
-//! A broker does not answer a larger request, it closes the connection. That looks like a broker that died, and the batch
-//! would be sent again until it expires. So the broker is asked for its limit, over the connection that the batches take,
-//! before an unusually large batch and when a batch has met a closed connection repeatedly.
+//! A broker closes the connection on an oversized request. That looks like a broker failure, so the batch would be
+//! retried until it expires. The producer therefore queries the limit, on the produce connection, before sending an
+//! unusually large batch and after repeated disconnects.
 
 use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
@@ -16,30 +16,30 @@ const KEY: &str = "socket.request.max.bytes";
 const DEFAULT_BYTES: usize = 100 << 20;
 /// The resource type of a broker in DescribeConfigs.
 const BROKER_RESOURCE: i8 = 4;
-/// What a request takes beside its batches, at most, and what each partition adds, with its topic's name.
+/// Upper bounds on the overhead of a request, and of each partition including its topic name.
 const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
 pub(super) const PARTITION_OVERHEAD_BYTES: usize = 300;
-/// Batches above this are rare enough to be worth a question in advance.
+/// Larger batches are rare enough to justify querying the limit first.
 const LARGE_BYTES: usize = 2 << 20;
-/// One closed connection is a restart of the broker; so many for one batch may have to do with the batch.
+/// One disconnect can be a broker restart; this many for one batch suggest that the batch is the cause.
 const DISCONNECTS_SUSPECT: u32 = 2;
-/// Where the broker keeps its limit to itself, a batch of at least this size is too large after so many.
+/// If the limit is unknown, a batch larger than `SUSPECT_BYTES` fails after this many disconnects.
 const DISCONNECTS_CONCLUSIVE: u32 = 6;
 const SUSPECT_BYTES: usize = 64 << 10;
 
-/// What is known of the limit behind one connection.
+/// What is known about the limit on one connection.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in super::super) enum RequestLimit {
     #[default]
     NotRequested,
     Requesting,
-    /// The client may not describe the broker's configuration.
+    /// The client is not authorized to describe the broker's configuration.
     Unavailable,
     Bytes(usize),
 }
 
 impl RequestLimit {
-    /// How many bytes the batches of one request may have together.
+    /// The maximum total size of the batches in one request.
     pub(super) fn room(self) -> usize {
         match self {
             Self::Bytes(limit) => limit.saturating_sub(REQUEST_OVERHEAD_BYTES),
@@ -47,7 +47,7 @@ impl RequestLimit {
         }
     }
 
-    /// Why a batch of `size` bytes, whose connection was closed `disconnects` times, is not to be sent.
+    /// The error for a batch that must not be sent, given its size and number of disconnects.
     pub(super) fn rejection(self, size: usize, disconnects: u32) -> Option<DeliveryCause> {
         let is_suspect = disconnects >= DISCONNECTS_SUSPECT;
         let (is_beyond, limit) = match self {
@@ -61,7 +61,7 @@ impl RequestLimit {
 }
 
 impl Sender {
-    /// Asks for the limit if the next batch of one of the `queues` calls for it; whether sending has to wait for that.
+    /// Queries the limit if the next batch of any queue needs it. Returns whether sending must wait for the result.
     pub(super) fn requests_limit(
         &mut self,
         broker: BrokerId,

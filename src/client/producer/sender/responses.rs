@@ -1,4 +1,4 @@
-//! What brokers answer, and what that means for each batch.
+//! Handles Produce responses and reports completed batches.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ impl Sender {
         }
     }
 
-    /// An attempt failed in a way that another one would too.
+    /// Fails a batch with a non-retriable error.
     fn fail(&mut self, queue: usize, id: u64, cause: DeliveryCause, maybe_written: bool) {
         if let Some(batch) = self.routes[queue].queue.in_flight_batch(id) {
             batch.maybe_written |= maybe_written;
@@ -100,7 +100,7 @@ impl Sender {
         {
             return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(DISK_FULL));
         }
-        // A directory has no other replica that could take over.
+        // A log directory has no other replica to fail over to.
         if self.halt != Halt::Never
             && code == ErrorCode::KafkaStorageError
             && matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors())
@@ -115,7 +115,7 @@ impl Sender {
             self.forget(&[(queue, id)]);
         }
         match classify(code, message.as_deref()) {
-            // A new identity would be another transaction's.
+            // A new producer id or epoch would belong to a different transaction.
             Outcome::WrongSequence { .. }
                 if self.rules.is_transactional && self.routes[queue].queue.is_first(id) =>
             {
@@ -141,7 +141,7 @@ impl Sender {
         }
     }
 
-    /// An attempt failed; where no further one is allowed, the batch has.
+    /// Retries a batch, or fails it if it has no retries left.
     pub(super) fn retry(&mut self, queue: usize, id: u64, outcome: Outcome) {
         let gave_up = DeliveryCause::GaveUp { after: Duration::ZERO, last: None };
         self.finish_attempt(queue, id, outcome, Err(gave_up));
@@ -161,7 +161,7 @@ impl Sender {
         }
     }
 
-    /// Reports a batch, frees its share of the memory.
+    /// Reports a completed batch and releases its share of `buffer.memory`.
     pub(super) fn report_delivery(
         &mut self,
         queue: usize,
@@ -184,7 +184,7 @@ impl Sender {
         }
         self.budget.release(batch.weight);
         let route = &self.routes[queue];
-        // Nobody listening is nobody interested.
+        // The caller may have dropped the receiver.
         let _ = self.deliveries.send(Delivery {
             topic: Arc::clone(&self.topics[route.topic].name),
             partition: route.partition,

@@ -1,4 +1,4 @@
-//! Where partitions lead: metadata, leaders, connections.
+//! Refreshes metadata, partition leaders and broker connections.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 
 impl Sender {
-    /// What memory holds of these queues' topics is stale.
+    /// Invalidates the cached metadata of these queues' topics.
     pub(super) fn forget(&self, sent: &[(usize, u64)]) {
         for &(queue, _) in sent {
             self.cluster.forget_topic(&self.topics[self.routes[queue].topic].name);
@@ -76,12 +76,12 @@ impl Sender {
         broker_state.is_connecting = false;
         match connection {
             Ok(connection) => broker_state.connection = Some(connection),
-            // A directory has one broker: nobody else could lead.
+            // A log directory has only one broker, so no other leader is possible.
             Err(error) if error.is_fatal() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
                 self.fail_waiting(|_| true, &DeliveryCause::Client(error));
             }
             Err(_) => {
-                // Perhaps it is gone for good: ask who leads now, after a pause.
+                // The broker may be gone permanently: look up the leader again after a backoff.
                 let now = self.now();
                 for route in self.routes.iter_mut().filter(|route| route.leader == Some(broker)) {
                     route.leader = None;

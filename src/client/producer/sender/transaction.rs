@@ -1,5 +1,5 @@
-//! The sender's side of a transaction: under which identity records are sent, who is told of a partition before its
-//! first ones, and what becomes of the others once one has failed.
+//! The sender's transaction state: the producer id and epoch, the partitions added to the transaction, and the failure
+//! that dooms the remaining batches.
 
 use std::collections::BTreeSet;
 
@@ -9,30 +9,29 @@ use super::super::transactions::PartitionAdder;
 use super::{Event, Sender};
 use crate::error::ClientError;
 
-/// The transaction that records are sent in.
 pub(super) struct Transaction {
     identity: ProducerIdAndEpoch,
-    /// Tells the coordinator of partitions, where their leaders do not (before transaction.version 2).
+    /// Sends AddPartitionsToTxn. `None` with transaction.version 2, where leaders add partitions.
     adder: Option<PartitionAdder>,
-    /// The queues whose partitions it knows.
+    /// The queues whose partitions have been added.
     added: BTreeSet<usize>,
     is_adding: bool,
-    /// Whether the coordinator may know of anything to end.
+    /// Whether the coordinator may have an ongoing transaction to end.
     is_known: bool,
-    /// The first record that could not be sent: the transaction can only be taken back.
+    /// The first delivery failure. After it, the transaction can only be aborted.
     failure: Option<DeliveryError>,
 }
 
-/// What a transaction has come to when nothing of it is on its way.
+/// The state of the transaction after a flush.
 #[derive(Debug, Default)]
 pub(in super::super) struct FlushResult {
-    /// Whether the coordinator may know of anything to end.
+    /// Whether the coordinator may have an ongoing transaction to end.
     pub(in super::super) is_known: bool,
     pub(in super::super) failure: Option<DeliveryError>,
 }
 
 impl Sender {
-    /// The records that come next are of a new transaction. Nothing is on its way.
+    /// Starts a new transaction. No batch may be queued or in flight.
     pub(super) fn begin(&mut self, identity: ProducerIdAndEpoch, adder: Option<PartitionAdder>) {
         for route in &mut self.routes {
             route.queue.expect_producer_id(identity);
@@ -42,7 +41,7 @@ impl Sender {
             Some(Transaction { identity, adder, added, is_adding: false, is_known: false, failure: None });
     }
 
-    /// What waits is of no use any more.
+    /// Marks the transaction as failed, so that waiting batches are discarded.
     pub(super) fn abandon(&mut self) {
         if let Some(transaction) = &mut self.transaction {
             let cause = DeliveryCause::TransactionAborted;
@@ -57,14 +56,14 @@ impl Sender {
         })
     }
 
-    /// A batch of the transaction could not be sent.
+    /// Records the failure of one of the transaction's batches.
     pub(super) fn transaction_failed(&mut self, error: &DeliveryError) {
         if let Some(transaction) = &mut self.transaction {
             transaction.failure.get_or_insert_with(|| error.clone());
         }
     }
 
-    /// Whether the transaction has failed. Then everything that waits is given up.
+    /// Whether the transaction has failed. If so, fails all waiting batches.
     pub(super) fn has_transaction_failed(&mut self) -> bool {
         if self.transaction.as_ref().is_none_or(|transaction| transaction.failure.is_none()) {
             return false;
@@ -73,7 +72,7 @@ impl Sender {
         true
     }
 
-    /// Gives the transaction's identity to every queue that has none; false outside of transactions.
+    /// Gives the transaction's producer id to every queue that needs one. Returns false outside a transaction.
     pub(super) fn use_transaction_producer_id(&mut self) -> bool {
         let Some(transaction) = &self.transaction else { return false };
         for route in self.routes.iter_mut().filter(|route| route.queue.needs_producer_id(&self.rules)) {
@@ -82,13 +81,13 @@ impl Sender {
         true
     }
 
-    /// Whether records may be sent to the queue's partition: the coordinator knows that they are of the transaction.
+    /// Whether the queue's partition has been added to the transaction, or does not need to be.
     pub(super) fn may_write(&self, queue: usize) -> bool {
         let transaction = self.transaction.as_ref();
         transaction.is_none_or(|one| one.adder.is_none() || one.added.contains(&queue))
     }
 
-    /// Whether this producer tells the coordinator of partitions, and not their leaders.
+    /// Whether the producer, rather than the leader, adds partitions to the transaction.
     pub(super) fn adds_partitions(&self) -> bool {
         self.transaction.as_ref().is_some_and(|transaction| transaction.adder.is_some())
     }
@@ -97,14 +96,14 @@ impl Sender {
         self.transaction.as_ref().is_some_and(|transaction| transaction.is_adding)
     }
 
-    /// Records are on their way: there is something to end.
+    /// Records that a batch was sent, so EndTxn is needed.
     pub(super) fn has_written(&mut self) {
         if let Some(transaction) = &mut self.transaction {
             transaction.is_known = true;
         }
     }
 
-    /// Tells the coordinator of the partitions of `queues`, one question at a time.
+    /// Sends AddPartitionsToTxn for `queues`, with one request in flight at a time.
     pub(super) fn add_partitions(&mut self, queues: Vec<usize>) {
         let Some(transaction) = &mut self.transaction else { return };
         let Some(adder) = transaction.adder.clone().filter(|_| !transaction.is_adding && !queues.is_empty())

@@ -1,15 +1,15 @@
-//! Transactions of a producer: records to any partitions, and offsets of a consumer group, count together or not at all.
+//! Producer transactions, which commit records and consumer group offsets atomically.
 //!
 //! ```text
-//! begin ─ append … ─ commit_offsets … ─ commit      all of it counts
-//!                                     └ abort       nothing does
+//! begin ─ append … ─ commit_offsets … ─ commit      everything is committed
+//!                                     └ abort       nothing is committed
 //! ```
-//! The first [`Producer::begin`] takes the transactional id: whoever had it before is shut out, and what it left open is
-//! taken back. After an error of [`Producer::commit`], abort and begin again, unless
+//! The first [`Producer::begin`] sends InitProducerId, which fences the previous producer with this transactional id
+//! and aborts its open transaction. If [`Producer::commit`] fails, abort and begin again, unless
 //! [`TransactionError::is_final`].
 //!
-//! With `transaction.version` 2 (Kafka 4.0) every transaction has an epoch of its own, and brokers tell the coordinator of
-//! partitions; before, the producer does.
+//! With `transaction.version` 2 (Kafka 4.0), each transaction has its own epoch and brokers add partitions to it. With
+//! earlier levels, the producer sends AddPartitionsToTxn.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,18 +44,18 @@ use crate::error::{BrokerError, ClientError};
 use crate::membership::{Committed, Group, Identity};
 use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 
-/// The last TxnOffsetCommit below the level from which on brokers add partitions themselves.
+/// The last TxnOffsetCommit version to use below transaction.version 2.
 const COMMIT_EXPLICIT_MAX: i16 = 4;
-/// The last TxnOffsetCommit that names topics by their names.
+/// The last TxnOffsetCommit version that identifies topics by name.
 const COMMIT_NAMES_MAX: i16 = 5;
-/// The first InitProducerId that says who the producer was.
+/// The first InitProducerId version that carries the current producer id and epoch.
 const INIT_KNOWN_FROM: i16 = 3;
 
-/// Why a transaction cannot go on.
+/// Why a transaction failed.
 #[derive(Debug, Clone, Error)]
 pub enum TransactionError {
-    /// The transactional id is another producer's by now, or the transaction took longer than it may and the
-    /// coordinator has ended it: the two look alike.
+    /// Another producer has taken the transactional id, or the coordinator aborted the transaction after its timeout.
+    /// The two cannot be distinguished.
     #[error(
         "producer fenced: another producer has taken over the transactional id {id}, or the transaction took longer \
          than transaction.timeout.ms"
@@ -64,23 +64,19 @@ pub enum TransactionError {
     /// A record could not be written.
     #[error("{0}")]
     NotWritten(DeliveryError),
-    /// The group does not take offsets from this member any more: its partitions are others'.
+    /// The group rejected the offsets because the member's generation or epoch is stale.
     #[error("group {group} rejected the offsets because of a rebalance: {} ({})", .code.message(), .code.name())]
-    Rebalanced {
-        group: String,
-        /// Its words.
-        code: ErrorCode,
-    },
-    /// The broker refuses.
+    Rebalanced { group: String, code: ErrorCode },
+    /// A request failed with another error.
     #[error(transparent)]
     Refused(ClientError),
-    /// Nobody says whether the transaction is committed.
+    /// EndTxn got no response, so the commit may or may not have happened.
     #[error("the outcome of the transaction commit is unknown: {0}")]
     Unknown(ClientError),
 }
 
 impl TransactionError {
-    /// Whether no transaction of this producer can succeed, however often it is tried.
+    /// Whether retrying with a new transaction cannot succeed.
     #[must_use]
     pub fn is_final(&self) -> bool {
         match self {
@@ -107,21 +103,20 @@ fn is_final(code: ErrorCode) -> bool {
     )
 }
 
-/// What a producer keeps of its transactions.
 pub(super) struct Transactions {
     id: String,
     timeout: Duration,
     coordinator: Coordinator,
-    /// Whether partitions are added by brokers, and each transaction has its epoch.
+    /// Whether the cluster has transaction.version 2.
     is_implicit: bool,
-    /// `None` before the first one, and where the id is to be taken anew from whoever has it.
+    /// `None` before the first transaction, and when the transactional id must be taken over again.
     identity: Option<ProducerIdAndEpoch>,
-    /// The identity must be renewed: it is not known what its last sequences were.
+    /// The epoch must be bumped, because the last sequence numbers are unknown.
     is_stale: bool,
     has_offsets: bool,
 }
 
-/// Tells the coordinator which partitions a transaction writes to.
+/// Sends AddPartitionsToTxn.
 #[derive(Clone)]
 pub(super) struct PartitionAdder {
     coordinator: Coordinator,
@@ -141,7 +136,7 @@ impl Transactions {
         })
     }
 
-    /// Who writes the next transaction.
+    /// The producer id and epoch for the next transaction.
     async fn identity(&mut self) -> Result<ProducerIdAndEpoch, TransactionError> {
         match self.identity {
             Some(identity) if !self.is_stale => Ok(identity),
@@ -153,7 +148,7 @@ impl Transactions {
         }
     }
 
-    /// Takes the transactional id; as who had it before, where that is known, so that nobody else is shut out.
+    /// Sends InitProducerId. Passing the `known` id and epoch ensures that a newer producer is not fenced.
     async fn init_producer_id(
         &mut self,
         known: Option<ProducerIdAndEpoch>,
@@ -196,7 +191,7 @@ impl Transactions {
         TransactionError::Fenced { id: self.id.clone() }
     }
 
-    /// Ends what the coordinator knows.
+    /// Sends EndTxn.
     async fn end(&mut self, committed: bool) -> Result<(), TransactionError> {
         let Some(identity) = self.identity else { return Ok(()) };
         let request = |_| EndTxnRequest {
@@ -211,7 +206,7 @@ impl Transactions {
         let response = match self.coordinator.ask(request, version_max, code).await {
             Ok(response) => response,
             Err(error) => {
-                // It may still be carried out: who takes the id next waits for its end.
+                // The request may still take effect; the next InitProducerId waits for the transaction to complete.
                 self.identity = None;
                 return Err(if committed {
                     TransactionError::Unknown(error)
@@ -222,7 +217,7 @@ impl Transactions {
         };
         if let Err(error) = self.check(response.error_code) {
             self.is_stale = true;
-            // There was nothing to take back.
+            // There was no transaction to abort.
             let is_over =
                 !committed && ErrorCode::from_wire(response.error_code) == ErrorCode::InvalidTxnState;
             return if is_over { Ok(()) } else { Err(error) };
@@ -248,7 +243,7 @@ impl Transactions {
         self.check(response.error_code)
     }
 
-    /// Hands a group's offsets to the group's coordinator, which keeps them until the transaction ends.
+    /// Sends TxnOffsetCommit. The group coordinator holds the offsets as pending until the transaction ends.
     async fn commit_offsets(
         &self,
         group: &Group,
@@ -356,7 +351,7 @@ impl PartitionAdder {
     }
 }
 
-/// The first partition that is to blame, and its code. One that is refused leaves the others unattempted.
+/// The topic and error code of the first partition that caused a failure. The others have OPERATION_NOT_ATTEMPTED.
 fn refused(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
     let all = response.results_by_topic_v3_and_below.iter();
     let mut all = all.flat_map(|topic| {
@@ -368,9 +363,9 @@ fn refused(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
     all.find(is_to_blame).unwrap_or_default()
 }
 
-/// Only of a producer with a transactional id ([`ProducerOptions::transactional_id`]); of others these do nothing.
+/// These methods do nothing unless [`ProducerOptions::transactional_id`] is set.
 impl Producer {
-    /// Begins a transaction. Nothing is asked of the cluster but for the first one, and after a failure.
+    /// Begins a transaction. This sends a request only for the first transaction and after a failure.
     pub async fn begin(&mut self) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         let identity = transactions.identity().await?;
@@ -381,12 +376,11 @@ impl Producer {
         Ok(())
     }
 
-    /// Makes offsets of a consumer group part of the transaction, as the member that the group knows. `topic_ids` has the
-    /// topics that they count in, where that is known.
+    /// Adds a consumer group's offsets to the transaction, like Kafka's `sendOffsetsToTransaction`. `topic_ids` has the
+    /// ids of the topics that they belong to, if known.
     ///
-    /// # Errors
-    /// [`TransactionError::Rebalanced`] where the group has given the partitions to others; the transaction is then to be
-    /// aborted, as after any error.
+    /// Fails with [`TransactionError::Rebalanced`] if the member is stale. After any error, the transaction must be
+    /// aborted.
     pub async fn commit_offsets(
         &mut self,
         group: &Group,
@@ -399,10 +393,8 @@ impl Producer {
         transactions.commit_offsets(group, member, offsets, topic_ids).await
     }
 
-    /// Waits until every record is written, and makes all of them count.
-    ///
-    /// # Errors
-    /// Why they do not; but for [`TransactionError::Unknown`], certainly none does.
+    /// Flushes all records and commits the transaction. After any error other than [`TransactionError::Unknown`],
+    /// nothing was committed.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
         self.send_open();
         let flushed = self.flushed().await;
@@ -416,10 +408,7 @@ impl Producer {
         if flushed.is_known || transactions.has_offsets { transactions.end(true).await } else { Ok(()) }
     }
 
-    /// Takes the transaction back: none of its records counts. What was not sent is not sent.
-    ///
-    /// # Errors
-    /// Where the coordinator does not answer, or has ended it before; it counts for nothing all the same.
+    /// Aborts the transaction and discards unsent records. Even if this fails, nothing is committed.
     pub async fn abort(&mut self) -> Result<(), TransactionError> {
         self.send_event(Event::AbortTransaction);
         self.send_open();
@@ -428,12 +417,13 @@ impl Producer {
         if !flushed.is_known && !transactions.has_offsets {
             return Ok(());
         }
-        // Without an epoch of its own the next transaction would go on behind sequences that may be missing.
+        // Without a per-transaction epoch, the next transaction would continue after sequence numbers that may be
+        // missing.
         transactions.is_stale |= !transactions.is_implicit;
         transactions.end(false).await
     }
 
-    /// Forgets who it was: the next transaction takes the transactional id from whoever has it by then.
+    /// Forgets the producer id, so that the next transaction fences whichever producer has the transactional id.
     pub fn take_over(&mut self) {
         if let Some(transactions) = &mut self.transactions {
             transactions.identity = None;

@@ -1,4 +1,4 @@
-//! Transactions against a broker that writes down what it is asked, in both ways that clusters have.
+//! Transactions against a broker that records its requests, with and without transaction.version 2.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use crate::options::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
-/// One broker with one topic. What it is told to refuse next, it refuses once.
+/// One broker with one topic. Each injected error is returned once.
 #[derive(Default)]
 struct Broker {
     is_implicit: bool,
@@ -45,7 +45,7 @@ impl Broker {
         let key = asked.key();
         let is_refused = self.refuse.front().is_some_and(|(of, _)| *of == key);
         let refused = if is_refused { self.refuse.pop_front().map(|(_, code)| code) } else { None };
-        // As if the answer had been lost.
+        // Simulate a lost response.
         if refused == Some(ErrorCode::NetworkException) {
             self.heard.push(format!("{key} lost"));
             return Reply::Close;
