@@ -8,8 +8,8 @@
 use divan::counter::BytesCount;
 use divan::{Bencher, black_box};
 use klamm_record::{
-    BatchBuilder, BatchRef, Codec, Compression, Compressor, InflateLimits, Scratch, WalkRules,
-    inflate_to_vec, walk,
+    BatchBuilder, BatchRef, Codec, Compression, Compressor, DecompressionLimits, Scratch, ValidationRules,
+    decompress_to_vec, validate,
 };
 
 fn main() {
@@ -72,8 +72,8 @@ fn plain_size(case: Case) -> BytesCount {
     BytesCount::new(batch(Case { codec: Codec::None, ..case }).len())
 }
 
-fn rules() -> WalkRules {
-    WalkRules { now_ms: NOW_MS, ..WalkRules::default() }
+fn rules() -> ValidationRules {
+    ValidationRules { now_ms: NOW_MS, ..ValidationRules::default() }
 }
 
 #[divan::bench(args = plain_cases())]
@@ -89,7 +89,7 @@ fn walk_batch(bencher: Bencher<'_, '_>, case: Case) {
     let mut scratch = Scratch::new();
     bencher
         .counter(plain_size(case))
-        .bench_local(|| walk(black_box(&bytes), &rules(), &mut scratch).unwrap());
+        .bench_local(|| validate(black_box(&bytes), &rules(), &mut scratch).unwrap());
 }
 
 #[divan::bench(args = cases())]
@@ -98,7 +98,7 @@ fn read_records(bencher: Bencher<'_, '_>, case: Case) {
     let mut scratch = Scratch::new();
     bencher.counter(plain_size(case)).bench_local(|| {
         let batch = BatchRef::first(black_box(&bytes)).unwrap();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         let mut size = 0;
         while let Some(record) = records.next() {
             size += record.unwrap().value.map_or(0, <[u8]>::len);
@@ -141,6 +141,6 @@ fn inflate(bencher: Bencher<'_, '_>, codec: Codec) {
     Compressor::new(codec.into()).compress_into(&input, &mut packed).unwrap();
     let mut scratch = Scratch::new();
     bencher.counter(BytesCount::new(input.len())).bench_local(|| {
-        inflate_to_vec(codec, &packed, &InflateLimits::default(), &mut scratch).unwrap().len()
+        decompress_to_vec(codec, &packed, &DecompressionLimits::default(), &mut scratch).unwrap().len()
     });
 }

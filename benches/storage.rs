@@ -11,10 +11,10 @@ use std::sync::Arc;
 
 use divan::counter::{BytesCount, ItemsCount};
 use divan::{Bencher, black_box};
-use klamm_record::{BatchBuilder, Compression, Scratch, WalkRules, walk};
+use klamm_record::{BatchBuilder, Compression, Scratch, ValidationRules, validate};
 use klamm_storage::disk::Access;
 use klamm_storage::{
-    AppendOrigin, Disk, Log, LogDirectories, LogHome, LogOptions, LogPoint, OpenHints, RealDisk,
+    AppendOrigin, Disk, Log, LogCheckpoint, LogDirContext, LogDirectories, LogOptions, OpenHints, RealDisk,
 };
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition};
 
@@ -44,7 +44,7 @@ fn partition(number: i32) -> TopicPartition {
 }
 
 fn new_log(folder: &tempfile::TempDir, options: LogOptions) -> Log {
-    let home = LogHome::new(RealDisk::new());
+    let home = LogDirContext::new(RealDisk::new());
     Log::create(&home, &folder.path().join("t-0"), partition(0), None, options, NOW_MS).unwrap()
 }
 
@@ -90,9 +90,9 @@ fn walk_and_append(bencher: Bencher<'_, '_>, shape: &str) {
     let folder = tempfile::tempdir().unwrap();
     let mut log = new_log(&folder, LogOptions::default());
     let mut scratch = Scratch::new();
-    let rules = WalkRules { now_ms: NOW_MS, ..WalkRules::default() };
+    let rules = ValidationRules { now_ms: NOW_MS, ..ValidationRules::default() };
     bencher.counter(BytesCount::new(bytes.len())).bench_local(|| {
-        black_box(walk(&bytes, &rules, &mut scratch).unwrap());
+        black_box(validate(&bytes, &rules, &mut scratch).unwrap());
         append(&mut log, &bytes);
     });
 }
@@ -150,12 +150,12 @@ fn open_1000_clean(bencher: Bencher<'_, '_>) {
     let mut logs: Vec<Log> = (0..1_000)
         .map(|number| directories.create_log(partition(number), None, LogOptions::default(), NOW_MS).unwrap())
         .collect();
-    let points: Vec<LogPoint> = logs
+    let points: Vec<LogCheckpoint> = logs
         .iter_mut()
         .map(|log| {
             append(log, &bytes);
             log.close_clean().unwrap();
-            log.point()
+            log.checkpoint()
         })
         .collect();
     directories.finish_clean(&points, 1);
@@ -182,7 +182,7 @@ fn recover_64_mib(bencher: Bencher<'_, '_>) {
     }
     let size = log.size_bytes();
     drop(log);
-    let home = LogHome::new(RealDisk::new());
+    let home = LogDirContext::new(RealDisk::new());
     let path = folder.path().join("t-0");
     bencher.counter(BytesCount::new(size)).bench_local(|| {
         Log::open(&home, &path, partition(0), LogOptions::default(), OpenHints::default(), NOW_MS).unwrap()

@@ -16,7 +16,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::Pass;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::{Access, Disk, DiskFile};
-use klamm_storage::{AppendOrigin, Log, LogHome, LogOptions, RealDisk};
+use klamm_storage::{AppendOrigin, Log, LogDirContext, LogOptions, RealDisk};
 use klamm_types::{LeaderEpoch, TopicName, TopicPartition};
 
 const NOW_MS: i64 = 1_700_000_000_000;
@@ -63,7 +63,7 @@ fn fill(directory: &Path, count: usize, size: usize) {
     let batch = builder.build().unwrap();
     // Many in one append, as the log's own cost is not what is measured.
     let bytes = batch.repeat((1 << 20) / batch.len() + 1);
-    let home = LogHome::new(RealDisk::new());
+    let home = LogDirContext::new(RealDisk::new());
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     let options = LogOptions { segment_bytes: 1 << 30, ..LogOptions::default() };
     let mut log = Log::create(&home, &directory.join("t-0"), partition, None, options, NOW_MS).unwrap();

@@ -12,7 +12,7 @@ use std::path::Path;
 use bytes::Bytes;
 use klamm_protocol::Decoder;
 use klamm_protocol::schema::Kind;
-use klamm_record::{BatchFrame, BatchRef, InflateLimits, stamp};
+use klamm_record::{BatchFrame, BatchRef, DecompressionLimits, stamp};
 use klamm_storage::Disk;
 use klamm_storage::disk::Access;
 
@@ -41,7 +41,7 @@ pub fn recode(entry: &Entry, body: &Bytes, version: i16) {
 }
 
 /// Limits of a broker in small: whatever comes out is held against a megabyte.
-pub const LIMITS: InflateLimits = InflateLimits { floor_bytes: 1 << 20, ratio: 10 };
+pub const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 1 << 20, ratio: 10 };
 
 /// Pieces of two bytes of length each, and what follows.
 pub fn pieces(mut data: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -67,12 +67,12 @@ pub fn write_folder(disk: &dyn Disk, folder: &Path, files: &[&str], data: &[u8])
 
 /// The same with pieces that somebody took apart.
 pub fn write_files(disk: &dyn Disk, folder: &Path, files: &[&str], pieces: impl Iterator<Item = Vec<u8>>) {
-    disk.create_folder(folder).expect("a folder in memory");
+    disk.create_dir(folder).expect("a folder in memory");
     for (name, piece) in files.iter().zip(pieces).filter(|(_, piece)| !piece.is_empty()) {
         let path = folder.join(name);
         let parent = path.parent().expect("a folder");
         if disk.stat(parent).expect("a disk that does not fail").is_none() {
-            disk.create_folder(parent).expect("a folder in memory");
+            disk.create_dir(parent).expect("a folder in memory");
         }
         let file = disk.open(&path, Access::Create).expect("a file in memory");
         file.write_at(&mut [IoSlice::new(&piece)], 0).expect("written");

@@ -3,12 +3,13 @@
 #![no_main]
 
 use klamm_record::{
-    Batch, BatchRef, Codec, Compression, MAGIC, Rewrite, Scratch, WalkRules, recompress, stamp, walk,
+    Batch, BatchRef, Codec, Compression, MAGIC, Rewrite, Scratch, ValidationRules, recompress, stamp,
+    validate,
 };
 use klamm_types::{LeaderEpoch, Offset};
 use libfuzzer_sys::fuzz_target;
 
-const RULES: WalkRules = WalkRules {
+const RULES: ValidationRules = ValidationRules {
     now_ms: 1_700_000_000_000,
     timestamp_type: klamm_record::TimestampType::CreateTime,
     timestamp_before_max_ms: i64::MAX,
@@ -24,17 +25,17 @@ const RULES: WalkRules = WalkRules {
 fuzz_target!(init: klamm_fuzz::write_batch_seeds("batch", |batch| Some(batch.to_vec())), |data: &[u8]| {
     let mut scratch = Scratch::new();
     // As it came: nothing may go wrong before the CRC either.
-    let _ = walk(data, &RULES, &mut scratch);
+    let _ = validate(data, &RULES, &mut scratch);
     let mut bytes = data.to_vec();
     if !seal(&mut bytes) {
         return;
     }
-    let Ok(walked) = walk(&bytes, &RULES, &mut scratch) else { return };
+    let Ok(walked) = validate(&bytes, &RULES, &mut scratch) else { return };
     let records = read(&bytes, &mut scratch);
     assert_eq!(records, walked.header.record_count as usize);
     for codec in Codec::ALL {
         let packed = recompress(&bytes, Compression::new(codec), &RULES.inflate, &mut scratch).expect("walked");
-        let again = walk(&packed, &RULES, &mut scratch).expect("packed anew");
+        let again = validate(&packed, &RULES, &mut scratch).expect("packed anew");
         assert_eq!(again.max_timestamp_ms, walked.max_timestamp_ms);
         assert_eq!(again.inflated_bytes, walked.inflated_bytes);
         if again.rewrite == Rewrite::None {

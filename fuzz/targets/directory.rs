@@ -6,12 +6,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_cli_inspect::dump_segment::dump_all;
 use klamm_cli_base::output::Output;
+use klamm_cli_inspect::dump_segment::dump_all;
 use klamm_cli_inspect::verify::{Pass, repair};
 use klamm_storage::Disk;
-use klamm_test_support::hostile_disk::HostileDisk;
 use klamm_storage::reader::{DirectoryReader, LogReader};
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::Offset;
 use libfuzzer_sys::fuzz_target;
 
@@ -41,7 +41,7 @@ const FILES: [&str; 20] = [
 
 fuzz_target!(init: klamm_fuzz::write_directory_seeds("directory", &FILES), |data: &[u8]| {
     let Some((kind, data)) = data.split_first() else { return };
-    let disk = HostileDisk::new() as Arc<dyn Disk>;
+    let disk = FaultyDisk::new() as Arc<dyn Disk>;
     let root = Path::new("/d");
     let pieces = klamm_fuzz::pieces(data).map(<[u8]>::to_vec).zip(FILES).map(|(mut piece, name)| {
         if name.ends_with(".log") && kind & 1 == 1 {
@@ -52,13 +52,13 @@ fuzz_target!(init: klamm_fuzz::write_directory_seeds("directory", &FILES), |data
     klamm_fuzz::write_files(&*disk, root, &FILES, pieces);
     let mut pass = Pass::on(Arc::clone(&disk), 1);
     pass.add(root);
-    let _ = pass.run(&Output::nowhere());
+    let _ = pass.run(&Output::discard());
     for json in [false, true] {
-        dump_all(Arc::clone(&disk), root, json, &mut Output::nowhere()).expect("nobody to refuse it");
+        dump_all(Arc::clone(&disk), root, json, &mut Output::discard()).expect("nobody to refuse it");
     }
     read(&disk, root);
     if kind & 2 == 2 {
-        let _ = repair(&disk, root, &mut Output::nowhere());
+        let _ = repair(&disk, root, &mut Output::discard());
     }
 });
 
@@ -66,7 +66,7 @@ fuzz_target!(init: klamm_fuzz::write_directory_seeds("directory", &FILES), |data
 fn read(disk: &Arc<dyn Disk>, root: &Path) {
     let Ok(reader) = DirectoryReader::open(Arc::clone(disk), root) else { return };
     let _ = (reader.meta_properties(), reader.is_clean(), reader.checkpoint("replication-offset-checkpoint"));
-    for folder in reader.folders().expect("a disk that does not fail") {
+    for folder in reader.dirs().expect("a disk that does not fail") {
         if let Ok(Some(log)) = reader.log(&folder.partition) {
             read_log(&log);
         }

@@ -6,7 +6,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use klamm_client::{Fetched, Reading, read_assignment, read_subscribed_topics};
+use klamm_client::{Fetched, ReadState, read_assignment, read_subscribed_topics};
 use klamm_record::BatchError;
 use libfuzzer_sys::fuzz_target;
 
@@ -36,7 +36,7 @@ fuzz_target!(
         let (next, _) = fetched.next_position();
         assert!(next >= from, "reading goes back");
         for shows_control in [false, true] {
-            let mut reading = Reading::default();
+            let mut reading = ReadState::default();
             reading.shows_control = shows_control;
             let read = fetched.read(&mut reading, |_, record| {
                 assert!(record.offset.0 >= from, "a record that was read before");

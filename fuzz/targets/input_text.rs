@@ -3,13 +3,13 @@
 //! then the input. What a format prints, the same format reads without a panic.
 #![no_main]
 
+use klamm_cli_admin::groups::read_offsets;
+use klamm_cli_admin::reassign::read_assignment;
 use klamm_cli_base::args::parse_property;
 use klamm_cli_base::format::input::{InputFormat, Splitter, Take};
 use klamm_cli_base::format::output::OutputFormat;
-use klamm_cli_base::format::{BatchFacts, InputRecord, LogFacts, RecordView, escape, json};
-use klamm_cli_admin::groups::read_offsets;
+use klamm_cli_base::format::{BatchInfo, InputRecord, LogOffsets, RecordView, escape, json};
 use klamm_cli_base::partitions::Partitions;
-use klamm_cli_admin::reassign::read_assignment;
 use klamm_client::{Bootstrap, Partitioner};
 use klamm_config::{BrokerConfig, Layers, properties};
 use klamm_record::TimestampType;
@@ -107,8 +107,8 @@ fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> 
         value,
         is_decoded: (false, false),
         headers: Vec::new(),
-        batch: BatchFacts { leader_epoch: 3, producer_id: -1, producer_epoch: -1, attributes: 0 },
-        log: LogFacts { log_start: 0, last_stable: 3, high_watermark: 3 },
+        batch: BatchInfo { leader_epoch: 3, producer_id: -1, producer_epoch: -1, attributes: 0 },
+        log: LogOffsets { log_start: 0, last_stable: 3, high_watermark: 3 },
     }
 }
 
@@ -124,8 +124,8 @@ fn arguments(text: &str) {
 fn take_all(splitter: &Splitter, mut input: &[u8]) {
     while !input.is_empty() {
         let taken = match splitter.take(input, true) {
-            Take::Record(taken, InputRecord { .. }) | Take::Skip(taken) | Take::Wrong(taken, _) => taken,
-            Take::More => return,
+            Take::Record(taken, InputRecord { .. }) | Take::Skip(taken) | Take::Invalid(taken, _) => taken,
+            Take::Incomplete => return,
         };
         assert!(taken <= input.len(), "more is taken than there is");
         if taken == 0 {

@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_record::{BatchRef, FRAME_SIZE};
-use klamm_test_support::hostile_disk::HostileDisk;
-use klamm_storage::reader::FolderKind;
-use klamm_storage::verify::{LogCheck, Tools};
-use klamm_storage::{Disk, Log, LogHome, LogOptions, OpenHints};
+use klamm_storage::reader::DirKind;
+use klamm_storage::verify::{LogCheck, ScanBuffers};
+use klamm_storage::{Disk, Log, LogDirContext, LogOptions, OpenHints};
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{Offset, TopicPartition};
 use libfuzzer_sys::fuzz_target;
 
@@ -32,7 +32,7 @@ const FILES: [&str; 12] = [
 
 fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: &[u8]| {
     let Some((kind, data)) = data.split_first() else { return };
-    let disk = HostileDisk::new() as Arc<dyn Disk>;
+    let disk = FaultyDisk::new() as Arc<dyn Disk>;
     let folder = Path::new("/d/t-0");
     klamm_fuzz::write_folder(&*disk, folder, &FILES, data);
     let Some(partition) = TopicPartition::from_dir_name("t-0") else { return };
@@ -40,7 +40,7 @@ fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: 
     let hints = OpenHints { clean: kind & 1 == 1, ..OpenHints::default() };
     let is_replicated = kind & 0x80 == 0;
     let options = LogOptions { segment_index_bytes: 1_024, is_replicated, ..LogOptions::default() };
-    let home = LogHome::new(Arc::clone(&disk));
+    let home = LogDirContext::new(Arc::clone(&disk));
     let Ok((mut log, _)) = Log::open(&home, folder, partition.clone(), options, hints, 0) else { return };
     let sound_from = if is_replicated { Some(Offset::ZERO) } else { log.segment_base_offsets().last() };
     let sound_from = sound_from.filter(|_| !hints.clean);
@@ -56,10 +56,10 @@ fuzz_target!(init: klamm_fuzz::write_folder_seeds("log_folder", &FILES), |data: 
 
 fn verify(disk: &Arc<dyn Disk>, folder: &Path, partition: &TopicPartition) {
     let plan =
-        LogCheck::plan(Arc::clone(disk), folder, Some(partition.clone()), FolderKind::Current, None, None);
+        LogCheck::plan(Arc::clone(disk), folder, Some(partition.clone()), DirKind::Current, None, None);
     let check = plan.expect("a disk that does not fail");
     for unit in 0..check.unit_count() {
-        check.read(unit, &mut Tools::default(), &|_| {}).expect("a disk that does not fail");
+        check.read(unit, &mut ScanBuffers::default(), &|_| {}).expect("a disk that does not fail");
     }
     let _ = check.finish();
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_controller::{Claimant, Controller};
 use klamm_storage::Disk;
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::Uuid;
 use libfuzzer_sys::fuzz_target;
 
@@ -21,7 +21,7 @@ const FILES: [&str; 5] = [
 ];
 
 fuzz_target!(init: klamm_fuzz::write_folder_seeds("metadata_folder", &FILES), |data: &[u8]| {
-    let disk = HostileDisk::new() as Arc<dyn Disk>;
+    let disk = FaultyDisk::new() as Arc<dyn Disk>;
     let (files, above) = FILES.split_at(4);
     klamm_fuzz::write_folder(&*disk, Path::new("/d/__cluster_metadata-0"), files, data.get(1..).unwrap_or(&[]));
     let behind = klamm_fuzz::pieces(data.get(1..).unwrap_or(&[])).nth(4).unwrap_or_default();

@@ -28,8 +28,8 @@ fuzz_target!(init: klamm_fuzz::write_texts("sasl", &SEEDS), |data: &[u8]| {
     let Some((kind, message)) = data.split_first() else { return };
     match kind % 5 {
         0 => {
-            if let Ok(login) = plain::Login::read(message) {
-                assert_eq!(plain::Login::read(&login.message()), Ok(login));
+            if let Ok(login) = plain::Credentials::read(message) {
+                assert_eq!(plain::Credentials::read(&login.message()), Ok(login));
             }
         }
         1 => {
@@ -46,7 +46,7 @@ fuzz_target!(init: klamm_fuzz::write_texts("sasl", &SEEDS), |data: &[u8]| {
 
 fn serve(first: &[u8], last: &[u8]) {
     let Ok(first) = ClientFirst::read(first) else { return };
-    let (server, _) = Server::ask(Hash::Sha256, first, CREDENTIAL.clone(), true, "theirs");
+    let (server, _) = Server::challenge(Hash::Sha256, first, CREDENTIAL.clone(), true, "theirs");
     assert!(server.check(last).is_err(), "logged in without the password");
 }
 
@@ -58,7 +58,7 @@ fn log_in(messages: &[u8]) {
         return;
     }
     let (mut client, _) = Client::begin(Hash::Sha256, "anna", Secret::new("secret"), false, "ours");
-    if client.answer(first).is_ok() {
-        assert!(client.answer(last).is_err(), "a server without the credential is believed");
+    if client.evaluate_challenge(first).is_ok() {
+        assert!(client.evaluate_challenge(last).is_err(), "a server without the credential is believed");
     }
 }

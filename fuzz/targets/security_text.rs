@@ -5,9 +5,9 @@
 #[path = "../../src/net/tls/pem.rs"]
 mod pem;
 
-use klamm_security::certificate::Holder;
+use klamm_security::authorization::check_range;
+use klamm_security::certificate::CertificateInfo;
 use klamm_security::mapping::MappingRules;
-use klamm_security::rights::check_range;
 use klamm_security::{Principal, Secret, jaas};
 use libfuzzer_sys::fuzz_target;
 
@@ -58,6 +58,6 @@ fuzz_target!(init: write_seeds(), |data: &[u8]| {
         2 => drop(MappingRules::parse(&first).map(|rules| rules.apply(&second))),
         3 => drop((text.parse::<Principal>(), check_range(&text))),
         4 => drop(pem::sections(&text)),
-        _ => drop(Holder::of(rest)),
+        _ => drop(CertificateInfo::of(rest)),
     }
 });

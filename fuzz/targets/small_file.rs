@@ -5,7 +5,7 @@
 use klamm_config::properties;
 use klamm_metadata::snapshot::{SnapshotName, last_contained_timestamp};
 use klamm_storage::checkpoint::{self, MetaProperties};
-use klamm_storage::place::{file_name, parse_file_name};
+use klamm_storage::log_files::{file_name, parse_file_name};
 use klamm_storage::{producer_snapshot, transaction_index};
 use klamm_types::{Offset, TopicPartition};
 use libfuzzer_sys::fuzz_target;

@@ -256,7 +256,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
     }
     output.table(&table)?;
     if configs.is_empty() && !args.json && !failed {
-        output.say(format_args!("{}: no key is set; --all shows the defaults", args.entity));
+        output.info(format_args!("{}: no key is set; --all shows the defaults", args.entity));
     }
     Ok(Exit::failed_if(failed))
 }
@@ -296,7 +296,7 @@ fn change(
             return Ok(Exit::Done);
         }
         let verb = if validate_only { "validated" } else { "applied" };
-        output.say(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
+        output.info(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
         Ok(Exit::Done)
     })
 }

@@ -9,7 +9,7 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
-use klamm_cli_base::queries::{self, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP, trouble_with};
+use klamm_cli_base::queries::{self, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP, partition_error_message};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::delete_records_request::{
@@ -167,7 +167,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 // One that was waited for in vain is not waited for again.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
                 for (partition, found) in found {
-                    let found = found.map_err(|error| anyhow!(trouble_with(&partition, &error)));
+                    let found = found.map_err(|error| anyhow!(partition_error_message(&partition, &error)));
                     printer.add(&partition, point, found, output)?;
                 }
             }
@@ -302,7 +302,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         show_trim(args, trim, output)?;
     }
     if !plan.trims.is_empty() {
-        output.say("nothing was deleted: add --execute to delete");
+        output.info("nothing was deleted: add --execute to delete");
     }
     Ok(Exit::failed_if(plan.failed))
 }
@@ -313,7 +313,7 @@ async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow
         let (partitions, complete) = expand_in_cluster(cluster, [&trim.partitions], output).await?;
         plan.failed |= !complete;
         for (partition, bounds) in queries::bounds_of(cluster, &partitions).await {
-            let bounds = bounds.map_err(|error| anyhow!(trouble_with(&partition, &error)));
+            let bounds = bounds.map_err(|error| anyhow!(partition_error_message(&partition, &error)));
             plan.add(partition, trim.before, bounds, output)?;
         }
     }
@@ -417,7 +417,7 @@ fn report_trim(
             "deleted": true,
         }))?;
     } else {
-        output.say(format_args!("{about} now starts at offset {}", partition.low_watermark));
+        output.info(format_args!("{about} now starts at offset {}", partition.low_watermark));
     }
     Ok(true)
 }

@@ -213,7 +213,7 @@ fn print(args: &ListArgs, found: &[(QuotaEntity, Quotas)], output: &mut Output) 
     }
     output.table(&table)?;
     if found.is_empty() && !args.json {
-        output.say("no quota is set");
+        output.info("no quota is set");
     }
     Ok(Exit::Done)
 }
@@ -246,7 +246,7 @@ fn alter(
         }
         if !options.json {
             let verb = if options.validate_only { "validated" } else { "applied" };
-            output.say(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
+            output.info(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
         }
         Ok(Exit::Done)
     })

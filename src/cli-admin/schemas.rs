@@ -7,8 +7,8 @@ use clap::Subcommand;
 use klamm_cli_base::args::ClientProperties;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::saved;
 use klamm_cli_base::schemas::{Registry, RegistryArgs, percent_encode};
+use klamm_cli_base::text_file;
 use klamm_client::ClientConfig;
 use klamm_schemas::Kind;
 use serde_json::{Value, json};
@@ -233,7 +233,7 @@ fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
     let schema = if args.file == Path::new("-") {
         std::io::read_to_string(std::io::stdin()).context("standard input")?
     } else {
-        saved::read(&args.file)?
+        text_file::read(&args.file)?
     };
     let by_name = || match args.file.extension()?.to_str()? {
         "avsc" | "avro" => Some(Kind::Avro),
@@ -275,7 +275,7 @@ async fn check(args: &RegisterArgs, registry: &Registry, output: &mut Output) ->
     if args.json {
         output.json(&response)?;
     } else if is_compatible {
-        output.say("compatible");
+        output.info("compatible");
     } else {
         for message in response.get("messages").and_then(Value::as_array).into_iter().flatten() {
             output.line(message.as_str().unwrap_or_default())?;
@@ -297,6 +297,6 @@ async fn delete(args: &DeleteArgs, registry: &Registry, output: &mut Output) -> 
         |all| all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     );
     let how = if args.permanent { "permanently deleted" } else { "soft-deleted; records can still be read" };
-    output.say(format_args!("{}: version {numbers} {how}", args.subject));
+    output.info(format_args!("{}: version {numbers} {how}", args.subject));
     Ok(Exit::Done)
 }

@@ -17,28 +17,28 @@ use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::output::Output;
-use crate::saved;
+use crate::text_file;
 
 /// Where a command that neither flag nor environment points anywhere connects to.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
 /// The heading of what says where a command works, in every help.
-pub const WHERE_TO: &str = "Connection";
+pub const CONNECTION_HEADING: &str = "Connection";
 
 /// Which cluster or which directory, and how to talk to it: `#[command(flatten)] connection: Connection`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Connection {
     /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
-    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
+    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     pub bootstrap: Option<String>,
 
     /// Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]
-    #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
+    #[arg(short, long, value_name = "DIR", help_heading = CONNECTION_HEADING)]
     pub dir: Option<PathBuf>,
 
     /// Fail if the brokers, or the process that holds the directory lock, do not respond within this time
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = TimeoutParser,
-          help_heading = WHERE_TO)]
+          help_heading = CONNECTION_HEADING)]
     pub timeout: Timeout,
 
     #[command(flatten)]
@@ -81,11 +81,11 @@ impl TypedValueParser for TimeoutParser {
 pub struct ClientProperties {
     /// Read client properties from a file, as Kafka's tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]
     #[arg(short = 'F', long, value_name = "FILE",
-          value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = WHERE_TO)]
+          value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = CONNECTION_HEADING)]
     pub command_config: Option<Result<Properties, String>>,
 
     /// Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file
-    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = WHERE_TO)]
+    #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = CONNECTION_HEADING)]
     pub x: Vec<(String, String)>,
 }
 
@@ -99,7 +99,7 @@ pub struct Properties {
 
 impl Properties {
     fn read(path: &Path) -> Result<Self, String> {
-        let text = saved::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
+        let text = text_file::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
         let (bootstraps, pairs) = properties::parse(&text)
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()

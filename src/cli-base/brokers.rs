@@ -69,13 +69,13 @@ async fn describe_cluster(cluster: &Cluster) -> Result<DescribeClusterResponse, 
 #[cfg(test)]
 mod tests {
     use klamm_client::{Bootstrap, ClientOptions};
-    use klamm_test_support::mock_broker::{Reply, kafka_2_4};
+    use klamm_test_support::mock_broker::{MockResponse, kafka_2_4};
 
     use super::*;
 
     #[tokio::test]
     async fn clusters_without_describe_cluster_have_their_brokers_in_the_metadata() {
-        let bootstrap = Bootstrap::Dial(kafka_2_4(|_| Reply::Close));
+        let bootstrap = Bootstrap::Dial(kafka_2_4(|_| MockResponse::Close));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let (id, brokers) = registered(&cluster).await.unwrap();
         let expected = RegisteredBroker {

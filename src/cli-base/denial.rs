@@ -17,7 +17,7 @@ pub fn is_denial(code: Option<ErrorCode>) -> bool {
 
 /// Says that the client with these options lacks `right` to `resource`, both in the words of `klamm acls allow`: `read`,
 /// `topic:orders`.
-pub fn no_right(options: &ClientOptions, right: &str, resource: &str) -> String {
+pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &str) -> String {
     let who = match (&options.login, &options.tls) {
         (Some(login), _) => login.user(),
         (None, None) => Some(ANONYMOUS),
@@ -31,7 +31,7 @@ pub fn no_right(options: &ClientOptions, right: &str, resource: &str) -> String 
     )
 }
 
-/// `error`, or [`no_right`] with the broker's code where it is a denial.
+/// `error`, or [`not_authorized_message`] with the broker's code where it is a denial.
 pub fn explain(
     error: impl Into<ClientError>,
     options: &ClientOptions,
@@ -41,7 +41,7 @@ pub fn explain(
     let error = error.into();
     match error.code() {
         code @ Some(denial) if is_denial(code) => {
-            anyhow::anyhow!("{} ({})", no_right(options, right, resource), denial.name())
+            anyhow::anyhow!("{} ({})", not_authorized_message(options, right, resource), denial.name())
         }
         _ => error.into(),
     }

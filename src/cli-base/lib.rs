@@ -15,6 +15,6 @@ pub mod partitions;
 pub mod queries;
 pub mod quotas;
 pub mod runtime;
-pub mod saved;
 pub mod schemas;
+pub mod text_file;
 pub mod topics;

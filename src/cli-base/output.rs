@@ -41,12 +41,12 @@ enum Sink {
     /// Stdout was closed before we started: as with `>&-`, writing is an error.
     Missing,
     /// Nobody reads what is said either.
-    Nowhere,
+    Discard,
     Memory(Vec<u8>),
 }
 
 /// The one door to stdout and stderr. As [`io::Write`] it takes data; [`Output::line`], [`Output::json`] and
-/// [`Output::table`] are shorthands; [`Output::say`], [`Output::warn`] and [`Output::error`] talk.
+/// [`Output::table`] are shorthands; [`Output::info`], [`Output::warn`] and [`Output::error`] talk.
 pub struct Output {
     sink: Sink,
     is_terminal: bool,
@@ -59,7 +59,7 @@ pub struct Output {
 
 /// What became of the data that stdout has taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Reader {
+pub struct ReaderProgress {
     /// So many bytes were read, since we began, as far as that can be known: all, where stdout is no pipe.
     pub taken_bytes: u64,
     /// Whether nobody will read the rest.
@@ -86,8 +86,8 @@ impl Output {
 
     /// Takes everything and shows nothing of it.
     #[must_use]
-    pub fn nowhere() -> Self {
-        Self { sink: Sink::Nowhere, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
+    pub fn discard() -> Self {
+        Self { sink: Sink::Discard, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
     }
 
     /// Bytes of data so far. After [`Output::flush_all`] stdout has them.
@@ -104,17 +104,20 @@ impl Output {
 
     /// How far the reader of stdout is.
     #[must_use]
-    pub fn reader(&self) -> Reader {
-        let all = Reader { taken_bytes: self.accepted_bytes, is_gone: false };
+    pub fn reader(&self) -> ReaderProgress {
+        let all = ReaderProgress { taken_bytes: self.accepted_bytes, is_gone: false };
         let Sink::Stdout(stdout) = &self.sink else { return all };
         if !self.is_pipe {
-            return Reader { is_gone: self.is_socket && is_unread(stdout.get_ref(), Some(&NO_WAIT)), ..all };
+            return ReaderProgress {
+                is_gone: self.is_socket && is_unread(stdout.get_ref(), Some(&NO_WAIT)),
+                ..all
+            };
         }
         // Before the other question: what is unread once nobody reads stays unread.
         let is_gone = is_unread(stdout.get_ref(), Some(&NO_WAIT));
         let unread = rustix::io::ioctl_fionread(stdout.get_ref()).unwrap_or(0);
         let unwritten = stdout.buffer().len() as u64;
-        Reader { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
+        ReaderProgress { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
     }
 
     /// Resolves when stdout is a pipe or a socket that its reader has closed. A command that waits for something to print
@@ -164,7 +167,7 @@ impl Output {
     }
 
     /// Says something that is neither data nor a complaint, on stderr.
-    pub fn say(&mut self, message: impl fmt::Display) {
+    pub fn info(&mut self, message: impl fmt::Display) {
         self.emit("", Style::new(), &printable(&message.to_string()));
     }
 
@@ -214,7 +217,7 @@ impl Output {
     }
 
     /// A table that is talk: it goes to stderr.
-    pub fn say_table(&mut self, table: &Table) {
+    pub fn info_table(&mut self, table: &Table) {
         if !table.rows.is_empty() {
             self.emit("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
         }
@@ -223,7 +226,7 @@ impl Output {
     /// Data first, so that both streams read in order where they are the same terminal.
     fn emit(&mut self, prefix: &str, style: Style, message: &str) {
         let _ = self.flush();
-        if matches!(self.sink, Sink::Nowhere) {
+        if matches!(self.sink, Sink::Discard) {
             return;
         }
         write_message(prefix, style, message);
@@ -273,7 +276,7 @@ impl Write for Output {
         let accepted = match &mut self.sink {
             Sink::Stdout(stdout) => stdout.write(bytes).map_err(StdoutClosed::mark),
             Sink::Missing => Err(io::Error::other("standard output is closed")),
-            Sink::Nowhere => Ok(bytes.len()),
+            Sink::Discard => Ok(bytes.len()),
             Sink::Memory(memory) => memory.write(bytes),
         }?;
         self.accepted_bytes += accepted as u64;
@@ -283,7 +286,7 @@ impl Write for Output {
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.sink {
             Sink::Stdout(stdout) => stdout.flush().map_err(StdoutClosed::mark),
-            Sink::Missing | Sink::Nowhere => Ok(()),
+            Sink::Missing | Sink::Discard => Ok(()),
             Sink::Memory(_) => Ok(()),
         }
     }

@@ -7,7 +7,7 @@ use klamm_client::{Cluster, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::denial::no_right;
+use crate::denial::not_authorized_message;
 use crate::output::Output;
 
 /// `orders` (all of its partitions), `orders:0`, `orders:0,2-4`.
@@ -59,7 +59,7 @@ pub fn no_such_topic(name: &str) -> String {
 /// What is said of a topic that a cluster tells nothing about for want of a right.
 #[must_use]
 pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
-    let denial = no_right(cluster.options(), "describe", &format!("topic:{name}"));
+    let denial = not_authorized_message(cluster.options(), "describe", &format!("topic:{name}"));
     format!("cannot access topic {name}, which may or may not exist: {denial}")
 }
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_client::{BrokerError, ClientError, Cluster, Lane};
+use klamm_client::{BrokerError, Channel, ClientError, Cluster};
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_protocol::messages::describe_log_dirs_request::{DescribableLogDirTopic, DescribeLogDirsRequest};
@@ -105,7 +105,7 @@ pub async fn bounds_of(
 
 /// What went wrong with a partition, with its name.
 #[must_use]
-pub fn trouble_with(partition: &TopicPartition, error: &ClientError) -> String {
+pub fn partition_error_message(partition: &TopicPartition, error: &ClientError) -> String {
     match error {
         ClientError::Broker(error) if error.about == partition.to_string() => error.to_string(),
         ClientError::Offline { .. } => error.to_string(),
@@ -189,7 +189,7 @@ async fn list_offsets(
     isolation: i8,
 ) -> Result<ListOffsetsResponse, ClientError> {
     let request = list_offsets_request(partitions, timestamp, isolation);
-    let connection = cluster.connection(leader, Lane::Requests).await?;
+    let connection = cluster.connection(leader, Channel::Requests).await?;
     if timestamp == MAX_TIMESTAMP
         && connection.version_of::<ListOffsetsRequest>(i16::MAX)? < MAX_TIMESTAMP_FROM
     {
@@ -311,8 +311,8 @@ pub async fn configs(
     documentation: bool,
 ) -> Result<Vec<DescribeConfigsResult>, ClientError> {
     let connection = match broker {
-        Some(broker) => cluster.connection(broker, Lane::Requests).await?,
-        None => cluster.home().await?,
+        Some(broker) => cluster.connection(broker, Channel::Requests).await?,
+        None => cluster.any_connection().await?,
     };
     let has_documentation = connection.version_of::<DescribeConfigsRequest>(i16::MAX)? >= DOCUMENTATION_FROM;
     let request = DescribeConfigsRequest {
@@ -328,14 +328,14 @@ pub async fn configs(
 mod tests {
     use klamm_client::{Bootstrap, ClientOptions};
     use klamm_protocol::messages::describe_configs_response::DescribeConfigsResponse;
-    use klamm_test_support::mock_broker::{Asked, kafka_2_4};
+    use klamm_test_support::mock_broker::{MockRequest, kafka_2_4};
     use klamm_types::TopicName;
 
     use super::*;
 
     #[tokio::test]
     async fn older_brokers_are_not_sent_fields_they_would_misread() {
-        let script = |asked: Asked| asked.answer(&DescribeConfigsResponse::default());
+        let script = |asked: MockRequest| asked.answer(&DescribeConfigsResponse::default());
         let bootstrap = Bootstrap::Dial(kafka_2_4(script));
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);

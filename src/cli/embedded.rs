@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use klamm_cli_base::directory::refuse_partition_folder;
+use klamm_cli_base::directory::reject_partition_directory;
 use klamm_cli_base::embedded::{Embedded, StartOptions};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
 use klamm_types::Boxed;
@@ -13,12 +13,12 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         let StartOptions { dir, timeout, listen } = options;
         // The command reports a full disk itself.
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
-        check_place(&dir)?;
+        check_dir_argument(&dir)?;
         let (broker, address) = if listen {
-            let (broker, address) = klamm_node::embedded::Embedded::listening(&dir, timeout).await?;
+            let (broker, address) = klamm_node::embedded::EmbeddedBroker::listening(&dir, timeout).await?;
             (broker, Some(address))
         } else {
-            (klamm_node::embedded::Embedded::start(&dir, timeout).await?, None)
+            (klamm_node::embedded::EmbeddedBroker::start(&dir, timeout).await?, None)
         };
         let bootstrap = broker.bootstrap();
         Ok(Embedded { bootstrap, address, stop: Box::pin(async { Ok(broker.stop().await?) }) })
@@ -26,8 +26,8 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
 }
 
 /// Checks the directory that `-d` names before anything is written there.
-pub(crate) fn check_place(dir: &Path) -> anyhow::Result<()> {
-    refuse_partition_folder(dir)?;
+pub(crate) fn check_dir_argument(dir: &Path) -> anyhow::Result<()> {
+    reject_partition_directory(dir)?;
     warn_of_other_files(dir);
     Ok(())
 }

@@ -7,7 +7,7 @@
 //! `man/` and `completions/` are generated from this tree; `tests/it/manual.rs` fails when they are stale.
 
 mod embedded;
-pub mod habits;
+pub mod flag_aliases;
 pub mod manual;
 pub mod registry;
 mod scripts;
@@ -158,7 +158,7 @@ fn without_dir(command: clap::Command, path: &[&str]) -> clap::Command {
 
 /// Runs the command in `args`, which start with the program name, and returns its exit code.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let line = scripts::by_name(args.into_iter().collect());
+    let line = scripts::expand_script_name(args.into_iter().collect());
     let matches = match parse(&line) {
         Ok(matches) => matches,
         Err(error) => return print_clap(error),
@@ -177,7 +177,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_observe::report_suppressed_lines();
     match outcome {
         Ok(exit) => directory::with_findings(exit).into(),
-        Err(error) => judge(&error, &matches, &mut output),
+        Err(error) => report_error(&error, &matches, &mut output),
     }
 }
 
@@ -187,7 +187,7 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
         if !error.use_stderr() {
             return Err(error);
         }
-        match habits::in_our_words(&command(), line)? {
+        match flag_aliases::translate(&command(), line)? {
             Some(line) => command().try_get_matches_from(line),
             None => Err(error),
         }
@@ -195,7 +195,7 @@ fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
 }
 
 /// Prints an error if it needs a message, and returns its exit code.
-fn judge(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> ExitCode {
+fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output) -> ExitCode {
     if StdoutClosed::is_in(error) {
         return Exit::Done.into();
     }

@@ -1,7 +1,7 @@
 //! klamm under the names of Kafka's scripts: a link `kafka-topics` or `kafka-topics.sh` to the binary is `klamm topics`, and
-//! [`super::habits`] reads the flags behind it.
+//! [`super::flag_aliases`] reads the flags behind it.
 //!
-//! Some scripts have actions, as in `kafka-features describe`; those that klamm lacks are answered by `habits`, too. A script
+//! Some scripts have actions, as in `kafka-features describe`; those that klamm lacks are answered by `flag_aliases`, too. A script
 //! changes at once what klamm's own words would only show: that is what its callers count on.
 
 use std::ffi::{OsStr, OsString};
@@ -60,7 +60,7 @@ const FLAGS: [(&str, &str); 3] =
     [("bootstrap.servers", "--bootstrap"), ("acks", "--acks"), ("compression.type", "--compression")];
 
 /// The line with klamm's words in place of a script's name.
-pub(super) fn by_name(line: Vec<OsString>) -> Vec<OsString> {
+pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
     let Some(script) = line.first().and_then(|program| script(program)) else { return line };
     let mut rest = line[1..].to_vec();
     let mut rows = SCRIPTS.iter().filter(|(name, ..)| *name == script);
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     fn ours(line: &str) -> String {
-        let line = by_name(line.split(' ').map(OsString::from).collect());
+        let line = expand_script_name(line.split(' ').map(OsString::from).collect());
         line.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" ")
     }
 

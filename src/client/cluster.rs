@@ -29,7 +29,7 @@ const TAKEOVERS_MAX: u32 = 20;
 /// Selects one of the connections to a broker. Responses on a connection arrive in order, so a long poll would block
 /// every request after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Lane {
+pub enum Channel {
     /// Requests that the broker responds to immediately.
     Requests,
     Produce,
@@ -53,8 +53,8 @@ struct Inner {
     /// The latest Metadata response. Its topics are only those of that request.
     latest: Mutex<Arc<ClusterMetadata>>,
     topics: Mutex<HashMap<String, (Arc<TopicMetadata>, Duration)>>,
-    home: Slot,
-    slots: Mutex<HashMap<(BrokerId, Lane), Slot>>,
+    any_connection: Slot,
+    slots: Mutex<HashMap<(BrokerId, Channel), Slot>>,
 }
 
 impl Cluster {
@@ -66,7 +66,7 @@ impl Cluster {
             options,
             latest: Mutex::default(),
             topics: Mutex::default(),
-            home: Slot::default(),
+            any_connection: Slot::default(),
             slots: Mutex::default(),
         };
         let cluster = Self { inner: Arc::new(inner) };
@@ -127,7 +127,7 @@ impl Cluster {
         if options.login.is_some() {
             return None;
         }
-        let connection = self.home().await.ok()?;
+        let connection = self.any_connection().await.ok()?;
         let asked = connection.call(&SaslHandshakeRequest::default()).await.ok()?;
         if ErrorCode::from_wire(asked.error_code) != ErrorCode::UnsupportedSaslMechanism {
             return None;
@@ -227,10 +227,10 @@ impl Cluster {
         }
     }
 
-    /// Sends `request` to any broker. If other brokers could serve it, the timeout is only [`ClientOptions::patience`].
+    /// Sends `request` to any broker. If other brokers could serve it, the timeout is only [`ClientOptions::liveness_timeout`].
     pub async fn any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.across_takeovers(|| async {
-            let connection = self.home().await?;
+            let connection = self.any_connection().await?;
             let version = connection.version_of::<R>(i16::MAX)?;
             Ok(connection.start(request, version, self.any_broker_timeout(R::KEY))?.answer().await?)
         })
@@ -259,10 +259,14 @@ impl Cluster {
     pub(crate) fn any_broker_timeout(&self, key: ApiKey) -> Duration {
         let options = &self.inner.options;
         let is_one_of_many = is_served_by_any_broker(key) && self.has_other_brokers();
-        if is_one_of_many { options.patience.min(options.request_timeout) } else { options.request_timeout }
+        if is_one_of_many {
+            options.liveness_timeout.min(options.request_timeout)
+        } else {
+            options.request_timeout
+        }
     }
 
-    /// Awaits a response from `broker`. Every [`ClientOptions::patience`], checks the cluster metadata and stops
+    /// Awaits a response from `broker`. Every [`ClientOptions::liveness_timeout`], checks the cluster metadata and stops
     /// waiting if the broker has been fenced: a paused or partitioned broker can stay silent for a long time.
     pub(crate) async fn await_response<T>(
         &self,
@@ -274,7 +278,7 @@ impl Cluster {
             tokio::select! {
                 biased;
                 answer = &mut pending => return answer,
-                () = self.clock().wait(self.inner.options.patience) => {}
+                () = self.clock().wait(self.inner.options.liveness_timeout) => {}
             }
             tokio::select! {
                 biased;
@@ -312,7 +316,7 @@ impl Cluster {
 
     pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.across_takeovers(|| async {
-            Ok(self.connection(broker, Lane::Requests).await?.call(request).await?)
+            Ok(self.connection(broker, Channel::Requests).await?.call(request).await?)
         })
         .await
     }
@@ -327,9 +331,13 @@ impl Cluster {
     }
 
     /// The connection to `broker` for one kind of traffic, opened if there is no usable one.
-    pub fn connection(&self, broker: BrokerId, lane: Lane) -> Boxed<'_, Result<Connection, ClientError>> {
+    pub fn connection(
+        &self,
+        broker: BrokerId,
+        channel: Channel,
+    ) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
-            let slot = Arc::clone(self.inner.slots.lock().entry((broker, lane)).or_default());
+            let slot = Arc::clone(self.inner.slots.lock().entry((broker, channel)).or_default());
             let mut slot = slot.lock().await;
             if let Some(connection) = slot.as_ref().filter(|connection| connection.broken().is_none()) {
                 return Ok(connection.clone());
@@ -389,10 +397,12 @@ impl Cluster {
     }
 
     /// A cached connection to the first broker that responds within [`ClientOptions::bootstrap_timeout`].
-    pub fn home(&self) -> Boxed<'_, Result<Connection, ClientError>> {
+    pub fn any_connection(&self) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
-            let mut home = self.inner.home.lock().await;
-            if let Some(connection) = home.as_ref().filter(|connection| connection.broken().is_none()) {
+            let mut any_connection = self.inner.any_connection.lock().await;
+            if let Some(connection) =
+                any_connection.as_ref().filter(|connection| connection.broken().is_none())
+            {
                 return Ok(connection.clone());
             }
             let start = self.clock().elapsed();
@@ -405,7 +415,7 @@ impl Cluster {
                 let mut candidates = self.candidates();
                 let mut is_permanent = !candidates.is_empty();
                 // Try the broker that failed most recently last.
-                if let Some(failed) = home.as_ref().map(|connection| connection.peer().to_owned()) {
+                if let Some(failed) = any_connection.as_ref().map(|connection| connection.peer().to_owned()) {
                     candidates.sort_by_key(|address| address.to_string() == failed);
                 }
                 for (tried, address) in candidates.iter().enumerate() {
@@ -414,7 +424,7 @@ impl Cluster {
                     let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
                     let share = until.saturating_sub(now) / left;
                     match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
-                        Ok(connection) => return Ok(home.insert(connection).clone()),
+                        Ok(connection) => return Ok(any_connection.insert(connection).clone()),
                         // Other brokers have the same credentials, and a directory has only one broker.
                         Err(ClientError::Connection(
                             error @ (ConnectionError::Login { .. } | ConnectionError::Directory { .. }),
@@ -491,13 +501,13 @@ mod tests {
     use klamm_test_support::mock_broker::listen;
 
     use super::*;
-    use crate::fake::{Fake, Reply};
+    use crate::fake::{Fake, MockResponse};
 
     #[tokio::test]
     async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {
         let bootstrap = Fake::bootstrap(|asked| match asked.key() {
-            ApiKey::Metadata if asked.connection == 0 => Reply::Close,
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::Metadata if asked.connection == 0 => MockResponse::Close,
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             _ => asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
         });
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
@@ -508,9 +518,9 @@ mod tests {
     async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
         let folder = tempfile::tempdir().unwrap();
         let (stopped, alive) = (folder.path().join("stopped"), folder.path().join("alive"));
-        listen(&stopped, |_| Reply::Nothing);
+        listen(&stopped, |_| MockResponse::Nothing);
         listen(&alive, |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             _ => asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
         });
         let bootstrap = Bootstrap::Addresses(vec![Address::Unix(stopped), Address::Unix(alive)]);
@@ -531,29 +541,29 @@ mod tests {
         let brokers = [broker(1, &stopped), broker(2, &alive)];
         let (asked_first, all) = (AtomicUsize::new(0), brokers.to_vec());
         listen(&stopped, move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata if asked_first.fetch_add(1, Ordering::SeqCst) == 0 => {
                 asked.answer(&MetadataResponse { brokers: all.clone(), ..Default::default() })
             }
-            _ => Reply::Nothing,
+            _ => MockResponse::Nothing,
         });
         // Fenced from the second Metadata request on.
         let asked_second = AtomicUsize::new(0);
         listen(&alive, move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             _ => {
                 let from = usize::from(asked_second.fetch_add(1, Ordering::SeqCst) > 0);
                 asked.answer(&MetadataResponse { brokers: brokers[from..].to_vec(), ..Default::default() })
             }
         });
-        let patience = Duration::from_millis(20);
+        let liveness_timeout = Duration::from_millis(20);
         let cluster = Cluster::connect(
             Bootstrap::Addresses(vec![Address::Unix(stopped)]),
-            ClientOptions { patience, ..ClientOptions::default() },
+            ClientOptions { liveness_timeout, ..ClientOptions::default() },
         );
         let cluster = cluster.await.unwrap();
-        let connection = cluster.connection(BrokerId(1), Lane::Produce).await.unwrap();
-        let other = cluster.connection(BrokerId(1), Lane::Requests).await.unwrap();
+        let connection = cluster.connection(BrokerId(1), Channel::Produce).await.unwrap();
+        let other = cluster.connection(BrokerId(1), Channel::Requests).await.unwrap();
         let pending = connection.start(&ProduceRequest::default(), 9, Duration::from_secs(600)).unwrap();
         let answer = cluster.await_response((BrokerId(1), &connection), pending.answer()).await;
         assert!(matches!(&answer, Err(ConnectionError::Disconnected { .. })), "{answer:?}");

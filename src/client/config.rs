@@ -28,7 +28,7 @@ pub struct ClientConfig {
     /// The raw SASL properties.
     pub(crate) login: SaslOptions,
     /// The names of properties that were set and affect only group members.
-    pub only_in_groups: Vec<String>,
+    pub group_only_properties: Vec<String>,
 }
 
 /// `acks`: when the broker responds to a Produce request.
@@ -119,7 +119,7 @@ pub struct ConsumerOptions {
     pub rack: String,
     /// Whether partitions without an end offset are retried indefinitely. A group member must do so, because no other
     /// member will read them.
-    pub is_patient: bool,
+    pub retries_forever: bool,
 }
 
 /// `group.protocol`.
@@ -253,7 +253,7 @@ impl Default for ConsumerOptions {
             offset_reset: OffsetReset::default(),
             check_crcs: true,
             rack: String::new(),
-            is_patient: false,
+            retries_forever: false,
         }
     }
 }
@@ -311,7 +311,7 @@ impl ClientConfig {
         match row {
             Some(Property::Sets(set)) => set(self, value.trim()).map(|()| None).map_err(wrong),
             Some(Property::SetsInGroups(set)) => {
-                self.only_in_groups.push(name.to_owned());
+                self.group_only_properties.push(name.to_owned());
                 set(self, value.trim()).map(|()| None).map_err(wrong)
             }
             Some(Property::Ignored(why)) => Ok(Some(format!("{name} has no effect: {why}"))),

@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_config::{ServerCheck, TlsSettings};
+use klamm_config::{ServerVerification, TlsSettings};
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Login};
 use klamm_net::tls::TlsClient;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
@@ -39,7 +39,7 @@ pub enum Step {
 
 /// A step that succeeded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Taken {
+pub struct PassedStep {
     pub step: Step,
     /// A description of the result.
     pub found: String,
@@ -47,7 +47,7 @@ pub struct Taken {
 
 /// The step that failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Obstacle {
+pub struct FailedStep {
     pub step: Step,
     /// The reason, and the client property to change if one would help.
     pub why: String,
@@ -55,16 +55,16 @@ pub struct Obstacle {
 
 /// A broker that passed every step.
 #[derive(Clone)]
-pub struct Arrival {
+pub struct ReachedBroker {
     pub connection: Connection,
     pub metadata: ClusterMetadata,
 }
 
 /// The result of a connection check.
 #[derive(Clone)]
-pub struct Approach {
-    pub taken: Vec<Taken>,
-    pub end: Result<Arrival, Obstacle>,
+pub struct ConnectionCheck {
+    pub passed: Vec<PassedStep>,
+    pub end: Result<ReachedBroker, FailedStep>,
 }
 
 impl fmt::Display for Step {
@@ -81,23 +81,23 @@ impl fmt::Display for Step {
     }
 }
 
-impl Approach {
+impl ConnectionCheck {
     /// Connects to `address` with these options. Each step is limited to [`ClientOptions::bootstrap_timeout`].
-    pub async fn to(address: &Address, options: &ClientOptions) -> Self {
-        let mut checker = Checker { address, options, taken: Vec::new() };
+    pub async fn run(address: &Address, options: &ClientOptions) -> Self {
+        let mut checker = Checker { address, options, passed: Vec::new() };
         let end = checker.run_steps().await;
-        Self { taken: checker.taken, end }
+        Self { passed: checker.passed, end }
     }
 }
 
 struct Checker<'a> {
     address: &'a Address,
     options: &'a ClientOptions,
-    taken: Vec<Taken>,
+    passed: Vec<PassedStep>,
 }
 
 impl Checker<'_> {
-    async fn run_steps(&mut self) -> Result<Arrival, Obstacle> {
+    async fn run_steps(&mut self) -> Result<ReachedBroker, FailedStep> {
         let tcp = self.connect().await?;
         if let (Some(tls), Some(tcp), Address::Tcp { host, .. }) = (&self.options.tls, tcp, self.address) {
             self.encrypt(tls, host, tcp).await?;
@@ -126,11 +126,11 @@ impl Checker<'_> {
         let metadata = ClusterMetadata::new(&response);
         let cluster = metadata.cluster_id.as_deref().unwrap_or("without an id");
         self.pass(Step::Metadata, format!("cluster {cluster}, {} broker(s)", metadata.brokers.len()));
-        Ok(Arrival { connection, metadata })
+        Ok(ReachedBroker { connection, metadata })
     }
 
     fn pass(&mut self, step: Step, found: String) {
-        self.taken.push(Taken { step, found });
+        self.passed.push(PassedStep { step, found });
     }
 
     fn limit(&self) -> Duration {
@@ -145,7 +145,7 @@ impl Checker<'_> {
     }
 
     /// Resolves the host and connects to the first address that accepts. A Unix socket needs no resolution.
-    async fn connect(&mut self) -> Result<Option<TcpStream>, Obstacle> {
+    async fn connect(&mut self) -> Result<Option<TcpStream>, FailedStep> {
         let (host, port) = match self.address {
             Address::Unix(path) => {
                 let made = self.with_timeout(UnixStream::connect(path)).await;
@@ -195,7 +195,7 @@ impl Checker<'_> {
         }
     }
 
-    async fn encrypt(&mut self, tls: &TlsClient, host: &str, tcp: TcpStream) -> Result<(), Obstacle> {
+    async fn encrypt(&mut self, tls: &TlsClient, host: &str, tcp: TcpStream) -> Result<(), FailedStep> {
         match self.with_timeout(tls.connect(host, tcp)).await {
             Ok(_) => {
                 self.pass(Step::Tls, "the connection is encrypted".to_owned());
@@ -231,7 +231,7 @@ impl Checker<'_> {
         if self.options.tls.is_some() {
             return reason(error);
         }
-        let settings = TlsSettings { server_check: ServerCheck::Nothing, ..TlsSettings::default() };
+        let settings = TlsSettings { server_check: ServerVerification::Nothing, ..TlsSettings::default() };
         let Ok(tls) = TlsClient::new(&settings, &|path| std::fs::read(path)) else { return reason(error) };
         let tls_handshake = async {
             let tcp = TcpStream::connect((host.as_str(), *port)).await?;
@@ -275,7 +275,7 @@ impl Checker<'_> {
         &mut self,
         login: &Arc<Login>,
         unauthenticated: &Connection,
-    ) -> Result<Connection, Obstacle> {
+    ) -> Result<Connection, FailedStep> {
         let mechanism = login.mechanism().name();
         let handshake = unauthenticated.call(&SaslHandshakeRequest { mechanism: mechanism.into() }).await;
         let handshake = handshake.map_err(|error| failed_step(Step::Mechanism, reason(&error)))?;
@@ -325,8 +325,8 @@ async fn mechanisms(unauthenticated: &Connection) -> Option<String> {
     Some(offered.join(", "))
 }
 
-fn failed_step(step: Step, why: String) -> Obstacle {
-    Obstacle { step, why }
+fn failed_step(step: Step, why: String) -> FailedStep {
+    FailedStep { step, why }
 }
 
 fn describe_code(code: ErrorCode) -> String {

@@ -16,7 +16,7 @@ use klamm_protocol::messages::{
 };
 use klamm_protocol::{ErrorCode, Request};
 
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 
@@ -87,11 +87,11 @@ impl Cluster {
                 message: None,
             };
             let connection = match self.latest().controller {
-                Some(controller) => match self.connection(controller, Lane::Requests).await {
+                Some(controller) => match self.connection(controller, Channel::Requests).await {
                     Err(ClientError::NoSuchBroker(_)) => return Err(elsewhere().into()),
                     connection => connection?,
                 },
-                None => self.home().await?,
+                None => self.any_connection().await?,
             };
             let version = connection.version_of::<R>(i16::MAX)?;
             let timeout = self.options().request_timeout;
@@ -116,7 +116,7 @@ mod tests {
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
     use super::*;
-    use crate::fake::{Asked, Fake, Reply};
+    use crate::fake::{Fake, MockRequest, MockResponse};
     use crate::{ClientOptions, Cluster};
 
     /// The first request gets no response, the second gets NOT_CONTROLLER, and the metadata names a controller that is
@@ -125,8 +125,8 @@ mod tests {
     async fn a_controller_that_died_or_moved_is_asked_for_and_asked_again() {
         let (asked_metadata, asked_topics) = (Arc::<AtomicUsize>::default(), Arc::<AtomicUsize>::default());
         let (looks, creates) = (Arc::clone(&asked_metadata), Arc::clone(&asked_topics));
-        let bootstrap = Fake::bootstrap(move |asked: Asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+        let bootstrap = Fake::bootstrap(move |asked: MockRequest| match asked.key() {
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let controller_id = if looks.fetch_add(1, Ordering::SeqCst) == 2 { 9 } else { 1 };
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
@@ -134,7 +134,7 @@ mod tests {
             }
             _ => {
                 let error_code = match creates.fetch_add(1, Ordering::SeqCst) {
-                    0 => return Reply::Close,
+                    0 => return MockResponse::Close,
                     1 => ErrorCode::NotController.code(),
                     _ => 0,
                 };

@@ -10,7 +10,7 @@ use klamm_types::BrokerId;
 use parking_lot::Mutex;
 
 use crate::address::Bootstrap;
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 use crate::options::Backoff;
@@ -84,7 +84,7 @@ impl Coordinator {
             dial.check_room()
                 .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
         }
-        let connection = self.cluster.home().await?;
+        let connection = self.cluster.any_connection().await?;
         let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
         let (key, key_type): (Str, i8) = ((&*self.key).into(), self.kind as i8);
         let request = match version >= FIND_SEVERAL_FROM {
@@ -105,9 +105,9 @@ impl Coordinator {
         Ok(node)
     }
 
-    pub(crate) async fn connection(&self, lane: Lane) -> Result<Connection, ClientError> {
+    pub(crate) async fn connection(&self, channel: Channel) -> Result<Connection, ClientError> {
         let broker = self.broker().await?;
-        let connection = self.cluster.connection(broker, lane).await;
+        let connection = self.cluster.connection(broker, channel).await;
         if connection.is_err() {
             self.forget();
         }
@@ -137,7 +137,7 @@ impl Coordinator {
     /// Sends a request to the coordinator, retrying for up to [`crate::ClientOptions::api_timeout`] while it moves,
     /// loads or completes a transaction. `code` extracts the error code; a response with any other code is returned as
     /// `Ok`.
-    pub async fn ask<R: Request>(
+    pub async fn call<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
         version_max: i16,
@@ -174,7 +174,7 @@ impl Coordinator {
         version_max: i16,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        let connection = self.connection(Lane::Requests).await?;
+        let connection = self.connection(Channel::Requests).await?;
         let version = connection.version_of::<R>(version_max)?;
         let timeout = self.cluster.options().request_timeout;
         let pending = connection.start(&request(version), version, timeout)?;
@@ -220,7 +220,7 @@ mod tests {
         let looked_for = Arc::new(AtomicI32::new(0));
         let count = Arc::clone(&looked_for);
         let bootstrap = Fake::bootstrap(move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
                 asked.answer(&MetadataResponse { brokers, ..Default::default() })
@@ -238,7 +238,7 @@ mod tests {
         let cluster = Cluster::connect(bootstrap, options).await.unwrap();
         let coordinator = Coordinator::of_transactions(&cluster, "id");
         let request = |_| EndTxnRequest { transactional_id: "id".into(), ..Default::default() };
-        coordinator.ask(request, i16::MAX, |response| response.error_code).await.unwrap();
+        coordinator.call(request, i16::MAX, |response| response.error_code).await.unwrap();
         assert_eq!(
             (looked_for.load(Ordering::SeqCst), coordinator.broker().await.unwrap()),
             (2, BrokerId(1))

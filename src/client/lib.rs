@@ -36,13 +36,13 @@ mod topic_changes;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
-pub use cluster::{Cluster, Lane};
+pub use cluster::{Channel, Cluster};
 pub use config::{
     Acks, ClientConfig, ConfigError, ConsumerOptions, GroupOptions, GroupProtocol, IsolationLevel,
     OffsetReset, ProducerOptions,
 };
-pub use connection_check::{Approach, Arrival, Obstacle, Step, Taken};
-pub use consumer::{Assignment, ConsumeError, Consumer, Fetched, Pulled, Reading, in_batches};
+pub use connection_check::{ConnectionCheck, FailedStep, PassedStep, ReachedBroker, Step};
+pub use consumer::{Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, ReadState, up_convert};
 pub use controller::ControllerResponse;
 pub use coordinator::Coordinator;
 pub use error::{BrokerError, ClientError};
@@ -53,8 +53,8 @@ pub use klamm_net::outgoing::{
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use membership::{
-    Assignor, Committed, CommittedOffsets, CoordinatedGroup, CoordinatedGroups, Group, Identity, Membership,
-    MembershipError, MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
+    Assignor, Committed, CommittedOffsets, ConsumerGroupMetadata, CoordinatedGroup, CoordinatedGroups, Group,
+    Membership, MembershipError, MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::{Backoff, ClientOptions};
@@ -64,6 +64,6 @@ pub use producer::{
     TransactionError,
 };
 pub use share::{
-    Acknowledge, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,
+    AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,
 };
 pub use topic_changes::TopicChange;

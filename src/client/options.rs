@@ -22,7 +22,7 @@ pub struct ClientOptions {
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
     /// How long a broker may be unresponsive before the client checks with another whether it was fenced.
-    pub patience: Duration,
+    pub liveness_timeout: Duration,
     pub backoff: Backoff,
     /// The timeout of a call including its retries.
     pub api_timeout: Duration,
@@ -46,7 +46,7 @@ impl Default for ClientOptions {
             bootstrap_timeout: Duration::from_secs(5),
             connect_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(30),
-            patience: Duration::from_secs(5),
+            liveness_timeout: Duration::from_secs(5),
             backoff: Backoff::default(),
             api_timeout: Duration::from_secs(60),
             leader_timeout: None,
@@ -72,7 +72,7 @@ impl ClientOptions {
             *timeout = limit.min(*timeout);
         }
         // Leave time to try another broker if one is unresponsive.
-        self.patience = self.patience.min(limit / 2);
+        self.liveness_timeout = self.liveness_timeout.min(limit / 2);
     }
 
     /// How long to retry a call that fails with `error`.

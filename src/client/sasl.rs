@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use Property::{Ignored, Sets};
 use klamm_net::outgoing::Login;
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_security::jaas::{self, Entry, Module};
 use klamm_security::{Mechanism, Secret, plain};
 
@@ -121,7 +121,7 @@ fn pairs(text: &str, separator: char) -> Result<Vec<(String, String)>, String> {
 impl ClientConfig {
     /// Authenticates new connections with a user name and password, using the configured password mechanism or else
     /// SCRAM-SHA-512.
-    pub fn log_in_as(&mut self, name: &str, password: &str) -> Result<(), ConfigError> {
+    pub fn set_credentials(&mut self, name: &str, password: &str) -> Result<(), ConfigError> {
         if self.login.mechanism.is_none_or(|mechanism| mechanism == Mechanism::OAuthBearer) {
             self.login.mechanism = Mechanism::from_name("SCRAM-SHA-512");
         }
@@ -168,8 +168,8 @@ impl SaslOptions {
         };
         let by_token = line.is_some_and(Entry::is_by_token);
         Ok(Login::By(match mechanism {
-            Mechanism::Scram(hash) => Proof::Scram { hash, user, password, by_token },
-            _ => Proof::Plain(plain::Login { user, password }),
+            Mechanism::Scram(hash) => ClientCredentials::Scram { hash, user, password, by_token },
+            _ => ClientCredentials::Plain(plain::Credentials { user, password }),
         }))
     }
 
@@ -236,14 +236,14 @@ mod tests {
 
     #[test]
     fn java_and_librdkafka_log_in_alike() {
-        let scram = Login::By(Proof::Scram {
+        let scram = Login::By(ClientCredentials::Scram {
             hash: Hash::Sha512,
             user: "anna".to_owned(),
             password: Secret::new("open sesame"),
             by_token: false,
         });
-        let plain = plain::Login { user: "anna".to_owned(), password: Secret::new("open sesame") };
-        let plain = Login::By(Proof::Plain(plain));
+        let plain = plain::Credentials { user: "anna".to_owned(), password: Secret::new("open sesame") };
+        let plain = Login::By(ClientCredentials::Plain(plain));
         for (mechanism, module, expected) in
             [("SCRAM-SHA-512", "scram.ScramLoginModule", scram), ("plain", "plain.PlainLoginModule", plain)]
         {
@@ -297,8 +297,8 @@ mod tests {
                 ("sasl.username", "anna"),
                 ("sasl.password", password),
             ];
-            let plain = plain::Login { user: "anna".to_owned(), password: Secret::new(password) };
-            assert_eq!(with(&provided), Ok(Some(Login::By(Proof::Plain(plain)))));
+            let plain = plain::Credentials { user: "anna".to_owned(), password: Secret::new(password) };
+            assert_eq!(with(&provided), Ok(Some(Login::By(ClientCredentials::Plain(plain)))));
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use klamm_config::{KeyStore, Password, SecurityProtocol, ServerCheck, Source, TlsSettings};
+use klamm_config::{KeyStore, Password, SecurityProtocol, ServerVerification, Source, TlsSettings};
 use klamm_net::tls::TlsClient;
 
 use crate::config::{ClientConfig, ConfigError};
@@ -119,7 +119,7 @@ impl ClientConfig {
 
 impl ClientConfig {
     /// A TLS client for HTTPS, built from the same properties regardless of `security.protocol`.
-    pub fn tls_for_others(&self) -> Result<Arc<TlsClient>, ConfigError> {
+    pub fn http_tls_client(&self) -> Result<Arc<TlsClient>, ConfigError> {
         let client = TlsClient::new(&self.security.tls()?, &|path| std::fs::read(path));
         client.map(Arc::new).map_err(|error| ConfigError::Conflict(error.to_string()))
     }
@@ -146,7 +146,7 @@ impl SecurityOptions {
             }
         }
         if self.skips_verification {
-            settings.server_check = ServerCheck::Nothing;
+            settings.server_check = ServerVerification::Nothing;
         }
         Ok(settings)
     }
@@ -167,12 +167,12 @@ mod tests {
         let java = [("ssl.truststore.location", "ca.pem"), ("ssl.endpoint.identification.algorithm", "")];
         let librdkafka = [("ssl.ca.location", "ca.pem"), ("ssl.endpoint.identification.algorithm", "none")];
         assert_eq!(settings(&java), settings(&librdkafka));
-        assert_eq!(settings(&java).unwrap().server_check, ServerCheck::Authority);
+        assert_eq!(settings(&java).unwrap().server_check, ServerVerification::Authority);
         let keys = settings(&[("ssl.certificate.location", "c.pem"), ("ssl.key.location", "k.pem")]).unwrap();
         assert_eq!(keys.files(), ["c.pem", "k.pem"].map(std::path::PathBuf::from));
         assert!(settings(&[("ssl.key.location", "k.pem")]).is_err());
         let trusting = settings(&[("enable.ssl.certificate.verification", "false")]).unwrap();
-        assert_eq!(trusting.server_check, ServerCheck::Nothing);
+        assert_eq!(trusting.server_check, ServerVerification::Nothing);
     }
 
     #[test]

@@ -106,14 +106,14 @@ mod tests {
 
     use super::*;
     use crate::ClientOptions;
-    use crate::fake::{Asked, Fake};
+    use crate::fake::{Fake, MockRequest};
 
     /// Accepts the first topic of each request and throttles the others for `throttle_time_ms`.
     async fn create(throttle_time_ms: i32) -> (Vec<(String, i16)>, Vec<usize>) {
         let asked_for = Arc::<Mutex<Vec<usize>>>::default();
         let seen = Arc::clone(&asked_for);
-        let bootstrap = Fake::bootstrap(move |mut asked: Asked| match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+        let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| match asked.key() {
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let brokers = vec![MetadataResponseBroker { node_id: 1, ..Default::default() }];
                 asked.answer(&MetadataResponse { brokers, controller_id: 1, ..Default::default() })

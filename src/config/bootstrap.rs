@@ -10,13 +10,13 @@ use super::sasl::INTER_BROKER_MECHANISM;
 
 /// The common name of node certificates and the inter-broker user name. All nodes share it, so that it can be
 /// authorized once.
-pub const NODES: &str = "klamm-node";
+pub const NODE_USER: &str = "klamm-node";
 
 const NODE_MECHANISM: &str = "SCRAM-SHA-512";
 
 /// The PEM files that klamm generates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OwnCertificates {
+pub struct BootstrapCertificates {
     /// The certificate authority that the nodes and their clients trust.
     pub authority: PathBuf,
     /// This node's key and certificate.
@@ -24,7 +24,7 @@ pub struct OwnCertificates {
 }
 
 /// Client certificates are optional on client listeners and required on the controller listener.
-pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &OwnCertificates) {
+pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &BootstrapCertificates) {
     let mut add = |location: &str, kind: &str, text: &str, path: &Path| {
         if !fixed.contains_key(location) && !fixed.contains_key(text) {
             fixed.insert(location.to_owned(), path.display().to_string());
@@ -54,28 +54,28 @@ pub(super) fn add_users(
     add(SUPER_USERS, &users.join(";"));
     if has_bootstrap_certificates && let Some(all) = fixed.get_mut(SUPER_USERS) {
         // Nodes authenticate with SCRAM to brokers, and with their certificate to controllers.
-        *all = format!("{all};User:{NODES};User:CN={NODES}");
+        *all = format!("{all};User:{NODE_USER};User:CN={NODE_USER}");
     }
 }
 
 impl BrokerConfig {
     /// Whether the inter-broker listener requires SASL and no credentials are configured.
     #[must_use]
-    pub fn lacks_login_of_nodes(&self) -> bool {
+    pub fn lacks_inter_broker_credentials(&self) -> bool {
         self.inter_broker_credentials().is_some_and(|(_, has_line)| !has_line)
     }
 
     /// Authenticates to other brokers as [`NODE_USER`], unless credentials are configured. The password must need no
     /// quoting.
     #[must_use]
-    pub fn with_login_of_nodes(self, password: &str) -> Self {
+    pub fn with_inter_broker_password(self, password: &str) -> Self {
         let Some((listener, false)) = self.inter_broker_credentials() else { return self };
         let (listener, mechanism) = (listener.to_ascii_lowercase(), NODE_MECHANISM.to_ascii_lowercase());
         let mut layers = self.layers().clone();
         layers.fixed.insert(
             format!("listener.name.{listener}.{mechanism}.sasl.jaas.config"),
             format!(
-                "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{NODES}\" \
+                "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{NODE_USER}\" \
                 password=\"{password}\";"
             ),
         );
@@ -85,7 +85,7 @@ impl BrokerConfig {
     /// The inter-broker listener if it uses SASL, and whether it has a JAAS configuration.
     fn inter_broker_credentials(&self) -> Option<(&str, bool)> {
         let listener = self.replication.inter_broker_listener.as_deref()?;
-        let login = self.sasl_calls.get(listener)?;
+        let login = self.sasl_client.get(listener)?;
         Some((listener, login.jaas.is_some()))
     }
 }
@@ -96,8 +96,8 @@ mod tests {
     use super::super::tls::ClientAuth;
     use super::*;
 
-    fn own() -> OwnCertificates {
-        OwnCertificates { authority: "/d/ca.pem".into(), node: "/d/node.pem".into() }
+    fn own() -> BootstrapCertificates {
+        BootstrapCertificates { authority: "/d/ca.pem".into(), node: "/d/node.pem".into() }
     }
 
     fn load(layers: Layers) -> BrokerConfig {
@@ -132,7 +132,7 @@ mod tests {
         let config = load(Layers { users: users.clone(), listen, ..Layers::default() });
         assert_eq!(config.sasl.keys().collect::<Vec<_>>(), ["SASL_PLAINTEXT", "UNIX"]);
         assert_eq!(config.authorizer.as_ref().unwrap().super_users, ["User:anna", "User:bert"]);
-        assert!(!config.lacks_login_of_nodes(), "one that is alone calls nobody");
+        assert!(!config.lacks_inter_broker_credentials(), "one that is alone calls nobody");
         let said = vec![("super.users".to_owned(), "User:root".to_owned())];
         let config = load(Layers { users, flags: said, ..Layers::default() });
         assert_eq!(config.authorizer.unwrap().super_users, ["User:root"]);
@@ -148,10 +148,13 @@ mod tests {
         assert_eq!(config.tls.keys().collect::<Vec<_>>(), ["CONTROLLER", "SASL_SSL"]);
         let nodes = ["User:anna", "User:klamm-node", "User:CN=klamm-node"];
         assert_eq!(config.authorizer.as_ref().unwrap().super_users, nodes);
-        assert!(config.lacks_login_of_nodes());
-        let config = config.with_login_of_nodes("sesame");
-        let line = config.sasl_calls["SASL_SSL"].jaas.clone().unwrap();
+        assert!(config.lacks_inter_broker_credentials());
+        let config = config.with_inter_broker_password("sesame");
+        let line = config.sasl_client["SASL_SSL"].jaas.clone().unwrap();
         assert!(line.reveal().contains("username=\"klamm-node\" password=\"sesame\""));
-        assert!(!config.lacks_login_of_nodes() && !format!("{:?}", config.sasl_calls).contains("sesame"));
+        assert!(
+            !config.lacks_inter_broker_credentials()
+                && !format!("{:?}", config.sasl_client).contains("sesame")
+        );
     }
 }

@@ -58,14 +58,14 @@ pub(super) fn override_value(overrides: &BTreeMap<String, String>, key: &str) ->
 
 /// The member timeouts of consumer groups and share groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct MemberTimes {
+pub struct MemberTimeouts {
     pub session_timeout_ms: i32,
     pub heartbeat_interval_ms: i32,
     /// The minimum time between two target assignments.
     pub assignment_interval_ms: i32,
 }
 
-/// Defaults and bounds of [`MemberTimes`] for one kind of group.
+/// Defaults and bounds of [`MemberTimeouts`] for one kind of group.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct BoundedTimeouts {
     pub session_timeout: Bounded,
@@ -74,8 +74,8 @@ pub(super) struct BoundedTimeouts {
 }
 
 impl BoundedTimeouts {
-    pub(super) fn of(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
-        MemberTimes {
+    pub(super) fn of(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
+        MemberTimeouts {
             session_timeout_ms: self.session_timeout.of(overrides),
             heartbeat_interval_ms: self.heartbeat_interval.of(overrides),
             assignment_interval_ms: self.assignment_interval.of(overrides),

@@ -48,7 +48,7 @@ pub struct BrokerConfig {
     /// The listeners that require SASL authentication, by name.
     pub sasl: BTreeMap<String, ListenerSasl>,
     /// How this node authenticates to other nodes, by listener name.
-    pub sasl_calls: BTreeMap<String, SaslMechanism>,
+    pub sasl_client: BTreeMap<String, SaslMechanism>,
     /// `sasl.server.max.receive.size`
     pub sasl_receive_bytes_max: usize,
     /// `connection.failed.authentication.delay.ms`
@@ -167,7 +167,7 @@ impl BrokerConfig {
         let mut layers = BrokerLayers {
             cluster: known(cluster),
             broker: known(broker),
-            passed_over: Vec::new(),
+            ignored_settings: Vec::new(),
             ..self.layers.clone()
         };
         loop {
@@ -185,7 +185,7 @@ impl BrokerConfig {
             let source = error.key().and_then(|key| layers.set(key)).map(|(_, source)| source);
             match source {
                 Some(source) if source != ConfigSource::StaticBrokerConfig => {
-                    layers.passed_over.push((source, error));
+                    layers.ignored_settings.push((source, error));
                 }
                 // The static configuration was validated at startup, so this is not expected.
                 _ => return self.clone(),
@@ -194,8 +194,8 @@ impl BrokerConfig {
     }
 
     /// The dynamic settings that are ignored, with the reasons.
-    pub fn passed_over(&self) -> impl Iterator<Item = &ConfigError> {
-        self.layers.passed_over.iter().map(|(_, error)| error)
+    pub fn ignored_settings(&self) -> impl Iterator<Item = &ConfigError> {
+        self.layers.ignored_settings.iter().map(|(_, error)| error)
     }
 
     /// Sets the node id once the log directory or a default has determined it.
@@ -232,7 +232,7 @@ impl BrokerConfig {
         let connections = ConnectionLimits::resolve(&layers, &resolved.listeners)?;
         let node_id = node_id(&layers)?;
         let quorum = QuorumConfig::resolve(&layers, node_id, &resolved.listeners)?;
-        let sasl_calls = match &quorum {
+        let sasl_client = match &quorum {
             // A standalone node connects to no other node.
             None => BTreeMap::new(),
             Some(_) => sasl::client_mechanisms(&layers, &resolved, inter_broker_listener.as_deref())?,
@@ -245,7 +245,7 @@ impl BrokerConfig {
             tls,
             controller_listener: resolved.controller.map(|(name, _)| name),
             sasl,
-            sasl_calls,
+            sasl_client,
             sasl_receive_bytes_max: layers.size("sasl.server.max.receive.size")?,
             failed_authentication_delay_ms: layers.size("connection.failed.authentication.delay.ms")?,
             log_dirs,
@@ -634,7 +634,7 @@ log.retention.check.interval.ms=300000
         assert_eq!(config.topic_defaults.max_message_bytes, 20, "what stands below it counts");
         assert_eq!(config.topic_defaults.retention_ms, None);
         assert_eq!((config.cleaner.threads, config.cleaner.dedupe_buffer_bytes), (1, 128 << 20));
-        let mut names: Vec<_> = config.passed_over().map(|error| error.key().unwrap()).collect();
+        let mut names: Vec<_> = config.ignored_settings().map(|error| error.key().unwrap()).collect();
         names.sort_unstable();
         assert_eq!(
             names,
@@ -646,7 +646,7 @@ log.retention.check.interval.ms=300000
             ]
         );
         let repaired = config.with_dynamic(&settings(&[("message.max.bytes", "5")]), &BTreeMap::new());
-        assert_eq!((repaired.passed_over().count(), repaired.topic_defaults.max_message_bytes), (0, 5));
+        assert_eq!((repaired.ignored_settings().count(), repaired.topic_defaults.max_message_bytes), (0, 5));
     }
 
     #[test]

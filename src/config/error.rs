@@ -22,7 +22,7 @@ pub enum ConfigError {
     },
     /// The value needs a feature that klamm does not support.
     #[error("{name}={value} is rejected: klamm does not support {part} yet; leave {name} at its default")]
-    NotBuilt {
+    Unsupported {
         name: String,
         /// Hidden for a password.
         value: String,
@@ -47,16 +47,16 @@ impl ConfigError {
     #[must_use]
     pub fn key(&self) -> Option<&str> {
         match self {
-            Self::UnknownKey { name, .. } | Self::InvalidValue { name, .. } | Self::NotBuilt { name, .. } => {
-                Some(name)
-            }
+            Self::UnknownKey { name, .. }
+            | Self::InvalidValue { name, .. }
+            | Self::Unsupported { name, .. } => Some(name),
             Self::Conflict(_) | Self::Several(_) | Self::Syntax { .. } => None,
         }
     }
 
     /// Replaces the key, for an error in a per-listener override.
     pub(super) fn of_key(mut self, key: &str) -> Self {
-        if let Self::InvalidValue { name, .. } | Self::NotBuilt { name, .. } = &mut self {
+        if let Self::InvalidValue { name, .. } | Self::Unsupported { name, .. } = &mut self {
             key.clone_into(name);
         }
         self
@@ -82,7 +82,7 @@ pub enum Warning {
     UnknownKeys(Vec<String>),
     /// TLS or SASL keys, although no listener uses that protocol.
     #[error("no listener uses {part}, so these settings have no effect: {}", .names.join(", "))]
-    OfNoListener { part: &'static str, names: Vec<String> },
+    NoListenerUses { part: &'static str, names: Vec<String> },
     /// Keys of a file whose values Kafka would read as other text.
     #[error(
         "klamm reads the file as UTF-8, Apache Kafka as ISO 8859-1, so these values differ: {}; use \\uXXXX \

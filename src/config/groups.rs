@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::bounded::{Bounded, BoundedTimeouts, MemberTimes};
+use super::bounded::{Bounded, BoundedTimeouts, MemberTimeouts};
 use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
@@ -95,7 +95,7 @@ impl GroupSettings {
 
     /// The effective timeouts of a consumer group with these overrides, clamped to the current bounds.
     #[must_use]
-    pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
+    pub fn consumer_group(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
         self.consumer_times.of(overrides)
     }
 }
@@ -123,7 +123,7 @@ mod tests {
         let settings = GroupSettings::default();
         assert_eq!(
             settings.consumer_group(&BTreeMap::new()),
-            MemberTimes {
+            MemberTimeouts {
                 session_timeout_ms: 45_000,
                 heartbeat_interval_ms: 5000,
                 assignment_interval_ms: 1000

@@ -93,19 +93,19 @@ pub enum Update {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
     /// As in Kafka.
-    Acts,
+    Applies,
     /// As in Kafka, but only in a cluster with more than one node.
-    LoneNode,
+    MultiNodeOnly,
     /// Accepted, but never has an effect, for this reason.
     NoEffect(&'static str),
     /// Accepted, but has no effect until klamm supports this feature. It guarantees nothing on its own.
-    Waits(&'static str),
+    NoEffectUntil(&'static str),
     /// As in Kafka for the default and this value; any other needs this unsupported feature and is rejected.
-    ActsFor(&'static str, &'static str),
+    AppliesFor(&'static str, &'static str),
     /// It changes a guarantee and needs this unsupported feature, so only the default is accepted.
-    RefusedUntil(&'static str),
+    RejectedUntil(&'static str),
     /// As in Kafka for listeners with this protocol; a listener may override it.
-    ActsOn(&'static str),
+    AppliesToListeners(&'static str),
 }
 
 /// One row of the table: everything that is known about a key.
@@ -160,8 +160,8 @@ impl ConfigKey {
 
     /// Whether a listener may override it as `listener.name.<listener>.<key>`.
     #[must_use]
-    pub fn is_of_listeners(&self) -> bool {
-        matches!(self.effect, Effect::ActsOn(_)) || ALSO_PER_LISTENER.contains(&self.name)
+    pub fn is_per_listener(&self) -> bool {
+        matches!(self.effect, Effect::AppliesToListeners(_)) || ALSO_PER_LISTENER.contains(&self.name)
     }
 
     #[must_use]
@@ -173,19 +173,21 @@ impl ConfigKey {
     #[must_use]
     pub fn documentation(&self) -> String {
         match self.effect {
-            Effect::Acts | Effect::ActsOn(_) => self.doc.to_owned(),
-            Effect::ActsFor(value, part) => {
+            Effect::Applies | Effect::AppliesToListeners(_) => self.doc.to_owned(),
+            Effect::AppliesFor(value, part) => {
                 format!(
                     "{} Besides the default only {value} is accepted: klamm does not support {part}.",
                     self.doc
                 )
             }
-            Effect::LoneNode => format!("{} Applies only to clusters with more than one node.", self.doc),
+            Effect::MultiNodeOnly => {
+                format!("{} Applies only to clusters with more than one node.", self.doc)
+            }
             Effect::NoEffect(why) => format!("{} No effect in klamm: {why}.", self.doc),
-            Effect::Waits(part) => {
+            Effect::NoEffectUntil(part) => {
                 format!("{} No effect until klamm supports {part}.", self.doc)
             }
-            Effect::RefusedUntil(part) => {
+            Effect::RejectedUntil(part) => {
                 format!("{} Only the default is accepted until klamm supports {part}.", self.doc)
             }
         }
@@ -289,17 +291,17 @@ impl ConfigKey {
     }
 
     /// Rejects a value that is invalid or needs an unsupported feature.
-    pub fn check_built(&self, text: &str) -> Result<(), ConfigError> {
+    pub fn check_supported(&self, text: &str) -> Result<(), ConfigError> {
         let value = self.parse(text)?;
         let part = match self.effect {
-            Effect::RefusedUntil(part) => part,
-            Effect::ActsFor(known, part) if value != Value::Text(known.to_owned()) => part,
+            Effect::RejectedUntil(part) => part,
+            Effect::AppliesFor(known, part) if value != Value::Text(known.to_owned()) => part,
             _ => return Ok(()),
         };
         if self.is_default(text) {
             return Ok(());
         }
-        Err(ConfigError::NotBuilt {
+        Err(ConfigError::Unsupported {
             name: self.name.to_owned(),
             value: if self.is_sensitive() { "[hidden]".to_owned() } else { text.to_owned() },
             part: part.to_owned(),
@@ -484,8 +486,8 @@ mod tests {
     #[test]
     fn cve_2019_12399_passwords_are_never_repeated() {
         let key = table::find(Scope::Broker, "ssl.key.password").unwrap();
-        let key = ConfigKey { effect: Effect::RefusedUntil("keys"), ..*key };
-        let error = key.check_built("secret").unwrap_err().to_string();
+        let key = ConfigKey { effect: Effect::RejectedUntil("keys"), ..*key };
+        let error = key.check_supported("secret").unwrap_err().to_string();
         assert!(!error.contains("secret"), "{error}");
     }
 }

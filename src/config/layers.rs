@@ -61,7 +61,7 @@ pub(super) struct BrokerLayers {
     /// Dynamic, for this broker.
     pub broker: BTreeMap<String, String>,
     /// Dynamic settings that are invalid or conflict with others, with their layer. They have no effect.
-    pub passed_over: Vec<(ConfigSource, ConfigError)>,
+    pub ignored_settings: Vec<(ConfigSource, ConfigError)>,
 }
 
 impl BrokerLayers {
@@ -76,17 +76,17 @@ impl BrokerLayers {
         layers
             .into_iter()
             .filter(|(_, source)| is_dynamic || *source == ConfigSource::StaticBrokerConfig)
-            .filter(|(_, source)| !self.is_passed_over(name, *source))
+            .filter(|(_, source)| !self.is_ignored(name, *source))
             .find_map(|(layer, source)| Some((layer.get(name)?.as_str(), source)))
     }
 
-    fn is_passed_over(&self, name: &str, source: ConfigSource) -> bool {
-        self.passed_over.iter().any(|(layer, error)| *layer == source && error.key() == Some(name))
+    fn is_ignored(&self, name: &str, source: ConfigSource) -> bool {
+        self.ignored_settings.iter().any(|(layer, error)| *layer == source && error.key() == Some(name))
     }
 
     /// Whether a value of this key was ignored, so that a lower layer applies instead.
     pub(super) fn is_invalid(&self, name: &str) -> bool {
-        self.passed_over.iter().any(|(_, error)| error.key() == Some(name))
+        self.ignored_settings.iter().any(|(_, error)| error.key() == Some(name))
     }
 
     /// Among conflicting keys, the one set in the highest layer.

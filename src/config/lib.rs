@@ -41,8 +41,8 @@ mod units;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
-pub use bootstrap::{NODES, OwnCertificates};
-pub use bounded::MemberTimes;
+pub use bootstrap::{BootstrapCertificates, NODE_USER};
+pub use bounded::MemberTimeouts;
 pub use broker::BrokerConfig;
 pub use cleaner::CleanerConfig;
 pub use cluster::ClusterConfig;
@@ -63,7 +63,7 @@ pub use quorum::{ControllerAddress, QuorumConfig};
 pub use quotas::QuotaWindows;
 pub use replication::ReplicationConfig;
 pub use sasl::{
-    CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, KeyRefresh, ListenerSasl, OAuthBearerConfig, SaslMechanism,
+    CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, JwksRefresh, ListenerSasl, OAuthBearerConfig, SaslMechanism,
 };
 pub use share::{
     DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, DELAY_ENABLE, DeliverySettings, ShareCoordinatorSettings,
@@ -71,12 +71,13 @@ pub use share::{
 };
 pub use throttled::ThrottledReplicas;
 pub use tls::{
-    ClientAuth, KeyStore, ListenerTls, ServerCheck, Source, TlsSettings, TlsVersion, TrustStore,
-    WrongTlsSetting,
+    ClientAuth, InvalidTlsSetting, KeyStore, ListenerTls, ServerVerification, Source, TlsSettings,
+    TlsVersion, TrustStore,
 };
 pub use tokens::TokenConfig;
 pub use topic::{
-    CleanupPolicy, CompressionSetting, MessageTimestampType, PassedOver, TopicConfig, consequence_for_topics,
+    CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, TopicConfig,
+    consequence_for_topics,
 };
 pub use transactions::TransactionSettings;
 pub use units::without_unit;

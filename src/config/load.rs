@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::bootstrap::{self, OwnCertificates};
+use super::bootstrap::{self, BootstrapCertificates};
 use super::broker::{BrokerConfig, default_text};
 use super::error::{ConfigError, Warning};
 use super::key::{ConfigKey, Effect, Scope};
@@ -37,7 +37,7 @@ pub struct Layers {
     /// `--cluster-id`
     pub cluster_id: Option<String>,
     /// `--tls`: the listeners use TLS, with these certificates unless others are configured.
-    pub tls: Option<OwnCertificates>,
+    pub tls: Option<BootstrapCertificates>,
     /// `--user`: the listeners require SASL authentication, and these users are super users.
     pub users: Vec<String>,
 }
@@ -60,7 +60,7 @@ impl BrokerConfig {
             bootstrap::add_users(&mut fixed, &layers.users, has_tls);
         }
         let mut warnings = if unknown.is_empty() { vec![] } else { vec![Warning::UnknownKeys(unknown)] };
-        check_built(&mut fixed, &mut warnings, &mut rejected);
+        check_supported(&mut fixed, &mut warnings, &mut rejected);
         let built = add_flags(
             &mut fixed,
             layers.quorum.as_deref(),
@@ -73,7 +73,7 @@ impl BrokerConfig {
             Ok(_) => return Err(all_of(rejected)),
             Err(error) => {
                 // Removing a rejected key may cause spurious conflicts; an unsupported feature is an error regardless.
-                if rejected.is_empty() || matches!(error, ConfigError::NotBuilt { .. }) {
+                if rejected.is_empty() || matches!(error, ConfigError::Unsupported { .. }) {
                     rejected.push(error);
                 }
                 return Err(all_of(rejected));
@@ -94,7 +94,7 @@ impl BrokerConfig {
                 table::TLS => !config.tls.is_empty(),
                 _ => !config.sasl.is_empty(),
             };
-            !matches!(warning, Warning::OfNoListener { part, .. } if has_part(part))
+            !matches!(warning, Warning::NoListenerUses { part, .. } if has_part(part))
         });
         Ok((config, warnings))
     }
@@ -188,14 +188,14 @@ fn is_nearly_known(name: &str) -> bool {
 }
 
 /// Removes invalid and unsupported settings, and warns about those without effect.
-fn check_built(
+fn check_supported(
     fixed: &mut BTreeMap<String, String>,
     warnings: &mut Vec<Warning>,
     rejected: &mut Vec<ConfigError>,
 ) {
     let mut of_no_listener: BTreeMap<&'static str, Vec<String>> = BTreeMap::new();
     fixed.retain(|name, value| match classify(name, value) {
-        Ok(SettingEffect::Acts) => true,
+        Ok(SettingEffect::Applies) => true,
         Ok(SettingEffect::HasNoEffect(why)) => {
             let is_secret = layers::key(name).is_ok_and(ConfigKey::is_sensitive);
             let value = if is_secret { "[hidden]".to_owned() } else { value.clone() };
@@ -212,12 +212,12 @@ fn check_built(
         }
     });
     // Whether a listener uses the protocol is known only later.
-    let idle = of_no_listener.into_iter().map(|(part, names)| Warning::OfNoListener { part, names });
+    let idle = of_no_listener.into_iter().map(|(part, names)| Warning::NoListenerUses { part, names });
     warnings.extend(idle);
 }
 
 enum SettingEffect {
-    Acts,
+    Applies,
     HasNoEffect(String),
     OfListeners(&'static str),
 }
@@ -226,24 +226,26 @@ fn classify(name: &str, value: &str) -> Result<SettingEffect, ConfigError> {
     let (row, is_for_listener) = match (table::find(Scope::Broker, name), listener_key(name)) {
         (Some(row), _) => (row, false),
         (None, Some(row)) => (row, true),
-        (None, None) => return Ok(SettingEffect::Acts),
+        (None, None) => return Ok(SettingEffect::Applies),
     };
     row.parse(value).map_err(|error| error.of_key(name))?;
     if row.is_default(value) {
-        return Ok(SettingEffect::Acts);
+        return Ok(SettingEffect::Applies);
     }
     match row.effect {
         Effect::NoEffect(why) => Ok(SettingEffect::HasNoEffect(why.to_owned())),
-        Effect::Waits(part) => Ok(SettingEffect::HasNoEffect(format!("klamm does not support {part} yet"))),
-        Effect::ActsOn(part) => Ok(SettingEffect::OfListeners(part)),
-        Effect::Acts if is_for_listener && !row.is_of_listeners() => Err(ConfigError::NotBuilt {
+        Effect::NoEffectUntil(part) => {
+            Ok(SettingEffect::HasNoEffect(format!("klamm does not support {part} yet")))
+        }
+        Effect::AppliesToListeners(part) => Ok(SettingEffect::OfListeners(part)),
+        Effect::Applies if is_for_listener && !row.is_per_listener() => Err(ConfigError::Unsupported {
             name: name.to_owned(),
             value: value.to_owned(),
             part: format!("{} for a single listener", row.name),
         }),
-        Effect::Acts | Effect::LoneNode => Ok(SettingEffect::Acts),
-        Effect::ActsFor(..) | Effect::RefusedUntil(_) => {
-            row.check_built(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Acts)
+        Effect::Applies | Effect::MultiNodeOnly => Ok(SettingEffect::Applies),
+        Effect::AppliesFor(..) | Effect::RejectedUntil(_) => {
+            row.check_supported(value).map_err(|error| error.of_key(name)).map(|()| SettingEffect::Applies)
         }
     }
 }

@@ -37,7 +37,7 @@ pub struct SaslMechanism {
 
 /// How often the identity provider's keys are fetched.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct KeyRefresh {
+pub struct JwksRefresh {
     /// `sasl.oauthbearer.jwks.endpoint.refresh.ms`
     pub every: Duration,
     /// `sasl.oauthbearer.jwks.endpoint.retry.backoff.ms`
@@ -51,7 +51,7 @@ pub struct KeyRefresh {
 pub struct OAuthBearerConfig {
     /// `sasl.oauthbearer.jwks.endpoint.url`
     pub jwks_url: Option<String>,
-    pub jwks_refresh: KeyRefresh,
+    pub jwks_refresh: JwksRefresh,
     /// `sasl.oauthbearer.expected.audience`
     pub audiences: Vec<String>,
     /// `sasl.oauthbearer.expected.issuer`
@@ -133,7 +133,7 @@ impl SaslMechanism {
                 .filter(|ms| *ms > 0),
             oauthbearer: OAuthBearerConfig {
                 jwks_url: text("sasl.oauthbearer.jwks.endpoint.url"),
-                jwks_refresh: KeyRefresh {
+                jwks_refresh: JwksRefresh {
                     every: time("refresh")?,
                     retry_min: time("retry.backoff")?,
                     retry_max: time("retry.backoff.max")?,

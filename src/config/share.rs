@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{Span, SpanRelativeTo};
 
-use super::bounded::{Bounded, BoundedTimeouts, MemberTimes, override_value};
+use super::bounded::{Bounded, BoundedTimeouts, MemberTimeouts, override_value};
 use super::error::ConfigError;
 use super::key::Value;
 use super::layers::BrokerLayers;
@@ -134,7 +134,7 @@ impl ShareSettings {
     }
 
     #[must_use]
-    pub fn member_times(&self, overrides: &BTreeMap<String, String>) -> MemberTimes {
+    pub fn member_timeouts(&self, overrides: &BTreeMap<String, String>) -> MemberTimeouts {
         self.times.of(overrides)
     }
 

@@ -43,7 +43,7 @@ pub enum TlsVersion {
 
 /// What a client verifies in the server's certificate.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub enum ServerCheck {
+pub enum ServerVerification {
     /// The chain and the host name.
     #[default]
     Name,
@@ -73,7 +73,7 @@ pub struct TlsSettings {
     pub versions: Vec<TlsVersion>,
     /// `ssl.cipher.suites`, by Java's names; empty enables all.
     pub cipher_suites: Vec<String>,
-    pub server_check: ServerCheck,
+    pub server_check: ServerVerification,
 }
 
 /// TLS on one listener, and on this node's connections to listeners with that name.
@@ -90,7 +90,7 @@ pub struct ListenerTls {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct WrongTlsSetting {
+pub struct InvalidTlsSetting {
     pub key: &'static str,
     pub why: String,
 }
@@ -102,14 +102,14 @@ impl Default for TlsSettings {
             trust_store: None,
             versions: vec![TlsVersion::V1_2, TlsVersion::V1_3],
             cipher_suites: Vec::new(),
-            server_check: ServerCheck::default(),
+            server_check: ServerVerification::default(),
         }
     }
 }
 
 impl TlsSettings {
     /// Reads the keys that brokers and clients share; `value` returns the text of a key that is set.
-    pub fn read(value: impl Fn(&str) -> Option<String>) -> Result<Self, WrongTlsSetting> {
+    pub fn read(value: impl Fn(&str) -> Option<String>) -> Result<Self, InvalidTlsSetting> {
         let text = |key: &str| value(key).filter(|text| !text.trim().is_empty());
         let password = |key: &str| text(key).map(Password::new);
         check_store_type("ssl.keystore.type", text("ssl.keystore.type"))?;
@@ -127,9 +127,9 @@ impl TlsSettings {
             .or(trusted)
             .map(|certificates| TrustStore { certificates, password: password("ssl.truststore.password") });
         let server_check = match value("ssl.endpoint.identification.algorithm") {
-            None => ServerCheck::Name,
-            Some(text) if text.trim().is_empty() => ServerCheck::Authority,
-            Some(text) if text.trim().eq_ignore_ascii_case("https") => ServerCheck::Name,
+            None => ServerVerification::Name,
+            Some(text) if text.trim().is_empty() => ServerVerification::Authority,
+            Some(text) if text.trim().eq_ignore_ascii_case("https") => ServerVerification::Name,
             Some(_) => {
                 let why = "expected https, or an empty value to disable host name verification";
                 return Err(invalid_setting("ssl.endpoint.identification.algorithm", why));
@@ -160,11 +160,11 @@ impl TlsSettings {
     }
 }
 
-fn invalid_setting(key: &'static str, why: &str) -> WrongTlsSetting {
-    WrongTlsSetting { key, why: why.to_owned() }
+fn invalid_setting(key: &'static str, why: &str) -> InvalidTlsSetting {
+    InvalidTlsSetting { key, why: why.to_owned() }
 }
 
-fn check_store_type(key: &'static str, given: Option<String>) -> Result<(), WrongTlsSetting> {
+fn check_store_type(key: &'static str, given: Option<String>) -> Result<(), InvalidTlsSetting> {
     let is_known =
         |given: String| ["JKS", "PEM", "PKCS12"].iter().any(|name| name.eq_ignore_ascii_case(given.trim()));
     if given.is_none_or(is_known) {
@@ -181,7 +181,7 @@ fn items(text: &str) -> Vec<String> {
 fn key_store(
     text: &impl Fn(&str) -> Option<String>,
     password: &impl Fn(&str) -> Option<Password>,
-) -> Result<Option<KeyStore>, WrongTlsSetting> {
+) -> Result<Option<KeyStore>, InvalidTlsSetting> {
     const KEY: &str = "ssl.keystore.key";
     const CHAIN: &str = "ssl.keystore.certificate.chain";
     let file = text("ssl.keystore.location").map(|path| Source::File(path.into()));
@@ -210,7 +210,7 @@ fn key_store(
 }
 
 /// Obsolete versions are accepted in the list but ignored.
-fn versions(text: &str) -> Result<Vec<TlsVersion>, WrongTlsSetting> {
+fn versions(text: &str) -> Result<Vec<TlsVersion>, InvalidTlsSetting> {
     const KEY: &str = "ssl.enabled.protocols";
     let mut versions = Vec::new();
     for name in items(text) {
@@ -235,7 +235,7 @@ impl ListenerTls {
         name: &str,
         protocol: SecurityProtocol,
     ) -> Result<Self, ConfigError> {
-        let invalid = |WrongTlsSetting { key, why }: WrongTlsSetting| {
+        let invalid = |InvalidTlsSetting { key, why }: InvalidTlsSetting| {
             let (key, value) = layers.key_and_text_for_listener(name, key);
             ConfigError::InvalidValue { name: key, value, why }
         };

@@ -81,7 +81,7 @@ pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
 /// A topic override that this version cannot parse.
 #[derive(Clone, PartialEq, Eq, Debug, Error)]
 #[error("{error}; the setting is ignored{consequence}")]
-pub struct PassedOver {
+pub struct IgnoredSetting {
     pub error: ConfigError,
     /// What klamm suspends until the setting is fixed, because it may have been meant to retain records.
     pub consequence: &'static str,
@@ -119,7 +119,7 @@ pub struct TopicConfig {
     /// `retention.ms`; `None` is no limit.
     pub retention_ms: Option<i64>,
     /// `confluent.key.schema.validation` and `confluent.value.schema.validation`.
-    pub schemas_wanted: [bool; 2],
+    pub schema_validation: [bool; 2],
     pub segment_bytes: u32,
     pub segment_index_bytes: u32,
     pub segment_jitter_ms: i64,
@@ -170,7 +170,7 @@ impl TopicConfig {
             preallocate: view.value("preallocate") == Value::Boolean(true),
             retention_bytes: u64::try_from(view.integer("retention.bytes")).ok(),
             retention_ms: Some(view.integer("retention.ms")).filter(|ms| *ms >= 0),
-            schemas_wanted: ["confluent.key.schema.validation", "confluent.value.schema.validation"]
+            schema_validation: ["confluent.key.schema.validation", "confluent.value.schema.validation"]
                 .map(|name| view.value(name) == Value::Boolean(true)),
             segment_bytes: view.segment_bytes(),
             segment_index_bytes: view.size("segment.index.bytes"),
@@ -209,7 +209,7 @@ impl TopicConfig {
     ) -> Result<(), ConfigError> {
         for (name, text) in overrides.iter().filter(|(name, _)| changed.contains(name.as_str())) {
             let key = table::find(Scope::Topic, name).ok_or_else(|| unknown(name))?;
-            key.check_built(text)?;
+            key.check_supported(text)?;
         }
         let view = View { layers: broker.layers(), overrides };
         let lags = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
@@ -223,9 +223,9 @@ impl TopicConfig {
     }
 
     /// The invalid overrides, with their consequences.
-    pub fn passed_over(overrides: &BTreeMap<String, String>) -> impl Iterator<Item = PassedOver> {
+    pub fn ignored_settings(overrides: &BTreeMap<String, String>) -> impl Iterator<Item = IgnoredSetting> {
         let error = |(name, text): (&String, &String)| table::find(Scope::Topic, name)?.parse(text).err();
-        overrides.iter().filter_map(error).map(|error| PassedOver {
+        overrides.iter().filter_map(error).map(|error| IgnoredSetting {
             consequence: match error.key() {
                 Some(name) if DELETING.contains(&name) => ", and klamm deletes no records of the topic",
                 Some(name) if COMPACTING.contains(&name) => ", and klamm does not compact the topic",

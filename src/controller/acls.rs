@@ -13,8 +13,8 @@ use klamm_protocol::messages::delete_acls_response::{
 };
 use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::acl::{CLUSTER_NAME, PatternType, Permission};
-use klamm_security::rights::{Acl, AclFilter, Operation, ResourceType, check_range};
+use klamm_security::authorization::acl::{CLUSTER_NAME, PatternType, Permission};
+use klamm_security::authorization::{Acl, AclFilter, Operation, ResourceType, check_range};
 use klamm_types::Uuid;
 
 use super::decision::{Answer, Context, Decision, Refusal, check_text};
@@ -31,7 +31,7 @@ fn invalid(message: impl Into<String>) -> Refusal {
 
 /// Whether entries can be changed at all, and by whoever asks.
 fn check_request(context: &Context<'_>, entries: usize) -> Result<(), Refusal> {
-    context.rights.cluster(Operation::Alter)?;
+    context.authorization.cluster(Operation::Alter)?;
     if context.config.authorizer.is_none() {
         return Err(Refusal::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
     }

@@ -10,8 +10,8 @@ use klamm_protocol::messages::alter_client_quotas_request::{
 use klamm_protocol::messages::alter_client_quotas_response::{self, AlterClientQuotasResponse};
 use klamm_protocol::messages::client_quota_record::{self, ClientQuotaRecord};
 use klamm_protocol::{ErrorCode, Str};
+use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
-use klamm_security::rights::Operation;
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
 
@@ -26,7 +26,7 @@ pub(super) fn alter(
 ) -> Decision<AlterClientQuotasResponse> {
     let mut records = Vec::new();
     let mut answer = AlterClientQuotasResponse::default();
-    let allowed = context.rights.cluster(Operation::AlterConfigs);
+    let allowed = context.authorization.cluster(Operation::AlterConfigs);
     let refused = allowed.map_err(Refusal::from).and_then(|()| check_size(request)).err();
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<_> =
@@ -136,7 +136,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, Refusal> {
 
 fn check_value(op: &OpData, is_address: bool) -> Result<(), Refusal> {
     let (key, value) = (&op.key, op.value);
-    let quota = Quota::from_name(key).filter(|quota| quota.is_of_addresses() == is_address);
+    let quota = Quota::from_name(key).filter(|quota| quota.is_per_ip() == is_address);
     let quota = quota.ok_or_else(|| invalid(format!("Invalid configuration key {key}")))?;
     if !value.is_finite() || value <= 0.0 {
         return Err(invalid(format!("Quota {key} must be a finite number greater than 0")));

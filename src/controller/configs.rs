@@ -14,7 +14,7 @@ use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::incremental_alter_configs_request::{self, IncrementalAlterConfigsRequest};
 use klamm_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::Operation::AlterConfigs;
+use klamm_security::authorization::Operation::AlterConfigs;
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
 
@@ -124,7 +124,9 @@ fn alter_each<A: Asked>(
         let outcome = is_named_once
             .then_some(())
             .ok_or_else(|| invalid("Each resource must appear at most once."))
-            .and_then(|()| Ok(context.rights.configs(AlterConfigs, resource.type_id, &resource.name)?))
+            .and_then(|()| {
+                Ok(context.authorization.configs(AlterConfigs, resource.type_id, &resource.name)?)
+            })
             .and_then(|()| too_large.clone().map_or(Ok(()), Err))
             .and_then(|()| asked.changes(&current))
             .and_then(|changes| change(context, &resource, &changes, validate_only));
@@ -376,7 +378,7 @@ fn check_settings(
 
 fn check_plain(scope: Scope, named: &BTreeSet<&str>, after: &Settings) -> Result<(), Refusal> {
     for (name, value) in after.iter().filter(|(name, _)| named.contains(name.as_str())) {
-        find_key(scope, name)?.check_built(value)?;
+        find_key(scope, name)?.check_supported(value)?;
     }
     Ok(())
 }
@@ -394,13 +396,13 @@ fn check_broker_settings(
             return Err(invalid(format!("Cannot update these configs dynamically: {name}")));
         }
         let is_for_listener = key.name != *name;
-        let is_security = matches!(key.effect, Effect::ActsOn(_));
+        let is_security = matches!(key.effect, Effect::AppliesToListeners(_));
         if is_security && !is_for_listener && after.contains_key(*name) {
             return Err(invalid(format!(
                 "These security configs can be dynamically updated only per-listener using the listener prefix: {name}"
             )));
         }
-        if is_for_listener && !key.is_of_listeners() {
+        if is_for_listener && !key.is_per_listener() {
             return Err(invalid(format!("klamm does not support {} for a single listener yet", key.name)));
         }
         if is_default && (is_for_listener || key.update == Update::PerBroker) {
@@ -409,7 +411,7 @@ fn check_broker_settings(
             )));
         }
         if let Some(value) = after.get(*name) {
-            key.check_built(value).map_err(|error| invalid(error.to_string()))?;
+            key.check_supported(value).map_err(|error| invalid(error.to_string()))?;
         }
     }
     check_elr(context, is_default, named, after)?;
@@ -421,8 +423,8 @@ fn check_broker_settings(
     let (cluster, own) = if is_default { (after, &*own) } else { (&*cluster, after) };
     let whole = context.static_config.with_dynamic(cluster, own);
     // What was passed over before may come from elsewhere, and stands in the way of no other key.
-    let known: Vec<_> = before.passed_over().collect();
-    if let Some(error) = whole.passed_over().find(|error| !known.contains(error)) {
+    let known: Vec<_> = before.ignored_settings().collect();
+    if let Some(error) = whole.ignored_settings().find(|error| !known.contains(error)) {
         return Err(invalid(error.to_string()));
     }
     let lets_clients_in =

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, ConfigError};
-use klamm_metadata::rights::{Denied, authorizer_of};
-use klamm_metadata::{ApplyError, Image, ImageBuilder, MetadataRecord, Rights};
+use klamm_metadata::authorization::{AuthorizationError, authorizer_of};
+use klamm_metadata::{ApplyError, Authorization, Image, ImageBuilder, MetadataRecord};
 use klamm_protocol::{ErrorCode, Request, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::envelope::Client;
@@ -48,8 +48,8 @@ impl From<ApplyError> for Refusal {
     }
 }
 
-impl From<Denied> for Refusal {
-    fn from(denied: Denied) -> Self {
+impl From<AuthorizationError> for Refusal {
+    fn from(denied: AuthorizationError) -> Self {
         let message = denied.to_string();
         Self::new(denied.into(), message)
     }
@@ -60,7 +60,7 @@ impl From<Denied> for Refusal {
 pub(super) enum Needs {
     /// This right to the cluster: without it nothing is decided.
     Cluster(Operation),
-    /// Rights to what the request names. The decision asks [`Context::rights`] for each.
+    /// Rights to what the request names. The decision asks [`Context::authorization`] for each.
     Names,
 }
 
@@ -74,10 +74,10 @@ pub(super) fn on_behalf_of<R: Request<Response: Answer>>(
         context.client.clone_from(&client);
         if let (Some(client), Some(config)) = (&client, &context.config.authorizer) {
             let index = context.image().acls().index();
-            context.rights = Rights::new(&authorizer_of(config), index, &client.origin);
+            context.authorization = Authorization::new(&authorizer_of(config), index, &client.origin);
         }
         if let Needs::Cluster(operation) = needs
-            && let Err(denied) = context.rights.cluster(operation)
+            && let Err(denied) = context.authorization.cluster(operation)
         {
             let mut answer = R::Response::default();
             answer.refuse(&denied.into());
@@ -111,7 +111,7 @@ pub(super) struct Context<'a> {
     /// The cluster's id.
     pub cluster_id: &'a str,
     /// What whoever asks may do; all, where it is this node.
-    pub rights: Rights,
+    pub authorization: Authorization,
     /// Who asks; nobody, where it is this node.
     pub client: Option<Arc<Client>>,
     /// For how long the client is over its quota.

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use klamm_metadata::snapshot::SnapshotWriteError;
-use klamm_storage::{AppendError, StorageError, room_hint};
+use klamm_storage::{AppendError, StorageError, disk_full_hint};
 use thiserror::Error;
 
 /// Why the controller did not start.
@@ -94,7 +94,7 @@ pub enum ControllerError {
     /// A file does not hold what it must.
     #[error("{}: {why}; restore the file from a backup", file.display())]
     Damaged { file: PathBuf, why: String },
-    #[error("{}: {source}{}", file.display(), room_hint(source))]
+    #[error("{}: {source}{}", file.display(), disk_full_hint(source))]
     Io { file: PathBuf, source: std::io::Error },
     /// The log could not be opened or written.
     #[error(transparent)]

@@ -9,7 +9,7 @@ use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_storage::disk::read_small;
-use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
@@ -127,7 +127,7 @@ impl Claimant {
     ) -> Result<(PathBuf, Option<Vec<MetadataRecord>>), ControllerError> {
         let records = std::mem::take(&mut replayed.formatted_with);
         if !records.is_empty() {
-            return Ok((self.folder().join(SnapshotId::FORMATTED.file_name()), Some(records)));
+            return Ok((self.folder().join(SnapshotId::BOOTSTRAP.file_name()), Some(records)));
         }
         let file = self.metadata_dir.join(BOOTSTRAP_FILE);
         let records = read_bootstrap(&*self.disk, &file)?.filter(|records| !records.is_empty());

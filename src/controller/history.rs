@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use bytes::Bytes;
 use klamm_metadata::{MetadataRecord, records_of_file};
 use klamm_storage::inspect::BatchScan;
-use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;

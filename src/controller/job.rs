@@ -2,7 +2,7 @@
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVELS;
-use klamm_metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord, Rights};
+use klamm_metadata::{Authorization, Image, ImageBuilder, METADATA_VERSION, MetadataRecord};
 use klamm_types::{Uuid, random};
 use tokio::sync::oneshot;
 
@@ -100,7 +100,7 @@ impl Desk<'_> {
             elapsed_ms: self.elapsed_ms,
             next_offset: self.next_offset,
             cluster_id: self.cluster_id,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
             client: None,
             throttle_time_ms: 0,
         }

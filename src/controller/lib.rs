@@ -72,7 +72,7 @@ use job::Pending;
 use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVEL_DIRECTORIES;
 use klamm_metadata::snapshot::SnapshotId;
-use klamm_metadata::{BrokerEndpoint, Image, METADATA_VERSION, ReplicaDirectory, Rights};
+use klamm_metadata::{Authorization, BrokerEndpoint, Image, METADATA_VERSION, ReplicaDirectory};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
@@ -123,8 +123,8 @@ use klamm_protocol::messages::unregister_controller_response::UnregisterControll
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::update_features_response::UpdateFeaturesResponse;
 use klamm_security::TokenKey;
-use klamm_security::rights::Operation;
-use klamm_storage::LogHome;
+use klamm_security::authorization::Operation;
+use klamm_storage::LogDirContext;
 use klamm_types::{Clock, Uuid, duration_of_ms, random};
 pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
 use mutations::Mutations;
@@ -143,7 +143,7 @@ const ASSIGNMENTS_MAX: usize = 2_250;
 #[derive(Clone)]
 pub struct ControllerOptions {
     /// The directory's disk and deletions. The directory is locked by the caller.
-    pub home: LogHome,
+    pub home: LogDirContext,
     /// The log directory that holds, or will hold, `__cluster_metadata-0`.
     pub metadata_dir: PathBuf,
     /// Its id in `meta.properties`.
@@ -511,7 +511,7 @@ impl Controller {
             elapsed_ms: 0,
             next_offset: self.image().end_offset().0,
             cluster_id: &self.cluster_id,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
             client: None,
             throttle_time_ms: 0,
         };

@@ -14,7 +14,9 @@ use klamm_metadata::{Image, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::replace_file;
-use klamm_storage::{AppendOrigin, Disk, Log, LogHome, LogOptions, METADATA_TOPIC, OpenHints, ReadError};
+use klamm_storage::{
+    AppendOrigin, Disk, Log, LogDirContext, LogOptions, METADATA_TOPIC, OpenHints, ReadError,
+};
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::feature_records;
@@ -39,7 +41,7 @@ pub(super) struct MetadataLog {
 
 /// Where the metadata is and whose it is.
 pub(super) struct Home<'a> {
-    pub home: &'a LogHome,
+    pub home: &'a LogDirContext,
     /// Whose it is, found fit to have it.
     pub claimant: &'a Claimant,
     pub config: &'a BrokerConfig,
@@ -58,7 +60,7 @@ impl Home<'_> {
     pub(super) fn format(&self, voters: Option<VotersRecord>) -> Result<(), ControllerError> {
         let (directory, folder) = (&self.claimant.metadata_dir, self.claimant.folder());
         let head = SnapshotHead {
-            id: SnapshotId::FORMATTED,
+            id: SnapshotId::BOOTSTRAP,
             last_contained_timestamp_ms: self.now_ms,
             now_ms: self.now_ms,
             voters,
@@ -67,7 +69,7 @@ impl Home<'_> {
         for record in feature_records() {
             snapshot.append(&record)?;
         }
-        let path = folder.join(SnapshotId::FORMATTED.file_name());
+        let path = folder.join(SnapshotId::BOOTSTRAP.file_name());
         replace_file(self.disk(), &path, &snapshot.finish()?).map_err(io(&path))?;
         // The folder's own name.
         self.disk().sync_dir(directory).map_err(io(directory))
@@ -106,7 +108,7 @@ impl Home<'_> {
         let (mut log, recovered) = Log::open(home, folder, partition, options, hints, now_ms)?;
         if let Some(fault) = recovered.fault {
             tracing::warn!(
-                bytes_cut = recovered.bytes_cut,
+                bytes_truncated = recovered.bytes_truncated,
                 fault,
                 "metadata log truncated after its last valid batch"
             );
@@ -153,7 +155,7 @@ impl MetadataLog {
         self.bytes_since_snapshot = 0;
         SnapshotJob {
             disk: Arc::clone(self.log.disk()),
-            folder: self.log.folder().to_owned(),
+            folder: self.log.dir().to_owned(),
             head: SnapshotHead {
                 id: SnapshotId { end_offset: image.end_offset(), epoch: image.epoch() },
                 last_contained_timestamp_ms: self.last_timestamp_ms,
@@ -169,7 +171,7 @@ impl MetadataLog {
     /// it. Crashes in between leave a log without holes that begins where a snapshot is, or before.
     pub(super) fn apply_retention(&mut self, now_ms: i64) -> Result<(), ControllerError> {
         while let Some(id) = self.snapshots.next_log_start(self.log.size_bytes(), now_ms) {
-            let folder = self.log.folder().to_owned();
+            let folder = self.log.dir().to_owned();
             let bases: Vec<Offset> = self.log.segment_base_offsets().skip(1).collect();
             for base in bases.into_iter().filter(|base| *base <= id.end_offset) {
                 self.log.delete_records_before(base).map_err(|error| impossible(&error))?;
@@ -184,7 +186,7 @@ impl MetadataLog {
     }
 
     fn forget_snapshots_before(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
-        let folder = self.log.folder().to_owned();
+        let folder = self.log.dir().to_owned();
         for outdated in self.snapshots.forget_before(id) {
             let (path, deleted) = (folder.join(outdated.file_name()), folder.join(outdated.deleted_name()));
             self.log.disk().rename(&path, &deleted).map_err(io(&path))?;
@@ -230,7 +232,7 @@ impl MetadataLog {
 
     /// A snapshot was taken over: the log begins anew at its end, and those before it go.
     pub(super) fn note_installed(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
-        let folder = self.log.folder().to_owned();
+        let folder = self.log.dir().to_owned();
         self.snapshots.take_in(&**self.log.disk(), &folder, id)?;
         self.bytes_since_snapshot = 0;
         self.forget_snapshots_before(id, now_ms)
@@ -271,8 +273,8 @@ fn impossible(error: &ReadError) -> ControllerError {
 /// Settings of the metadata log: nothing is deleted by age or size, and every commit is a flush of its own.
 fn log_options(config: &BrokerConfig) -> LogOptions {
     LogOptions {
-        segment_bytes: u64::from(config.metadata_log_segment_bytes),
-        segment_ms: config.metadata_log_segment_ms,
+        segment_bytes: u64::from(config.metadata_log.segment_bytes),
+        segment_ms: config.metadata_log.segment_ms,
         retention_ms: -1,
         retention_bytes: -1,
         delete_old_segments: false,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_metadata::Image;
 use klamm_protocol::{ApiKey, ErrorCode};
-use klamm_security::quotas::{Bucket, Limits, Quota, Refill, Settings, Shares};
+use klamm_security::quotas::{Bucket, Limits, Quota, QuotaUsage, Refill, Settings};
 use klamm_types::RateWindow;
 
 use super::decision::{Context, Refusal};
@@ -19,7 +19,7 @@ pub(super) struct Mutations {
     limits: Limits,
     /// What the limits were made from.
     settings: Arc<Settings>,
-    buckets: Shares<Bucket>,
+    buckets: QuotaUsage<Bucket>,
 }
 
 impl Mutations {

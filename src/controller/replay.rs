@@ -8,7 +8,7 @@ use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::{Batch, BatchError};
 use klamm_storage::Disk;
 use klamm_storage::disk::{Access, read_small};
-use klamm_storage::place::{Suffix, file_name, parse_file_name};
+use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
 use klamm_types::Offset;
 
 use super::error::ControllerError;
@@ -71,7 +71,7 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
     }
     let Reader { mut replay, voters, bytes } = reader;
     Ok(Replayed {
-        formatted_with: replay.take_formatted_with(),
+        formatted_with: replay.take_bootstrap_records(),
         voters,
         last_timestamp_ms: replay.last_timestamp_ms(),
         end_offset: replay.end_offset(),

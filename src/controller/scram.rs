@@ -12,7 +12,7 @@ use klamm_protocol::messages::alter_user_scram_credentials_response::{
 use klamm_protocol::messages::remove_user_scram_credential_record::RemoveUserScramCredentialRecord;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
 use super::decision::{Answer, Context, Decision, Refusal, check_text};
@@ -40,7 +40,7 @@ pub(super) fn alter(
     for (user, change) in deletions.chain(upsertions) {
         by_user.entry(user).or_default().push(change);
     }
-    let allowed = context.rights.cluster(Operation::Alter);
+    let allowed = context.authorization.cluster(Operation::Alter);
     let mut records = Vec::new();
     let mut results = Vec::with_capacity(by_user.len());
     for (user, changes) in by_user {

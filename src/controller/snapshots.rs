@@ -42,10 +42,10 @@ pub(super) struct SnapshotLimits {
 impl SnapshotLimits {
     pub(super) fn of(config: &BrokerConfig) -> Self {
         Self {
-            bytes_between: config.metadata_log_max_record_bytes_between_snapshots,
-            interval_ms: config.metadata_log_max_snapshot_interval_ms,
-            retention_bytes: config.metadata_max_retention_bytes,
-            retention_ms: config.metadata_max_retention_ms,
+            bytes_between: config.metadata_log.max_bytes_between_snapshots,
+            interval_ms: config.metadata_log.max_snapshot_interval_ms,
+            retention_bytes: config.metadata_log.max_retention_bytes,
+            retention_ms: config.metadata_log.max_retention_ms,
         }
     }
 

@@ -12,8 +12,8 @@ use klamm_protocol::messages::remove_delegation_token_record::RemoveDelegationTo
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
 use klamm_protocol::messages::renew_delegation_token_response::RenewDelegationTokenResponse;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_security::authorization::Operation;
 use klamm_security::principal::USER;
-use klamm_security::rights::Operation;
 use klamm_security::{Principal, TokenKey};
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
@@ -77,12 +77,12 @@ fn new_token(
     owner: &Principal,
     asker: Asker<'_>,
 ) -> Result<(DelegationTokenRecord, Vec<u8>), Refusal> {
-    if !asker.principal.may_ask_for_tokens() {
+    if !asker.principal.allows_token_requests() {
         return Err(refusal(ErrorCode::DelegationTokenRequestNotAllowed));
     }
     let (owner, requester) = (owner.to_string(), asker.principal.to_string());
     if owner != requester {
-        context.rights.user(Operation::CreateTokens, &owner)?;
+        context.authorization.user(Operation::CreateTokens, &owner)?;
         // Whoever logs in by the token is a user: there is none of any other kind to stand for.
         check_kind(request.owner_principal_type.as_deref().unwrap_or_default())?;
     }
@@ -137,7 +137,7 @@ fn key(context: &Context<'_>) -> Result<TokenKey, Refusal> {
 /// The token with this HMAC, for somebody who may renew it. All are tried: that takes a microsecond each, and is seldom
 /// asked for.
 fn find(context: &Context<'_>, hmac: &[u8], asker: Asker<'_>) -> Result<DelegationTokenRecord, Refusal> {
-    if !asker.principal.may_ask_for_tokens() {
+    if !asker.principal.allows_token_requests() {
         return Err(refusal(ErrorCode::DelegationTokenRequestNotAllowed));
     }
     let key = key(context)?;

@@ -11,7 +11,7 @@ use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTo
 use klamm_protocol::messages::delete_topics_response::{DeletableTopicResult, DeleteTopicsResponse};
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
 use super::decision::{Answer, Context, Decision, Refusal, repeated};
@@ -27,7 +27,7 @@ pub(super) fn delete(
     let asked: Vec<DeleteTopicState> =
         request.topics.iter().cloned().chain(request.topic_names.iter().map(by_name)).collect();
     let twice = named_twice(context.image(), &asked);
-    let may_all = context.rights.may(Operation::Delete);
+    let may_all = context.authorization.allows_on_cluster(Operation::Delete);
     let mut records = Vec::new();
     let mut responses = Vec::with_capacity(asked.len());
     for state in asked {
@@ -67,11 +67,11 @@ fn delete_one(
     }
     if let (Some(name), false) = (&state.name, may_all) {
         // Who may not know of a topic is not told that there is none.
-        context.rights.topic(Operation::Describe, name)?;
+        context.authorization.topic(Operation::Describe, name)?;
     }
     let topic = find_topic(context.image(), state)?;
     if !may_all {
-        context.rights.topic(Operation::Delete, topic.name.as_str())?;
+        context.authorization.topic(Operation::Delete, topic.name.as_str())?;
     }
     let (name, topic_id, partitions) = (topic.name.as_str().into(), topic.id, topic.partitions.len());
     if twice.contains(&topic_id) {
@@ -86,7 +86,7 @@ fn delete_one(
 /// The name of a topic that was asked for by its id, for who may know it.
 fn known_name(context: &Context<'_>, id: Uuid) -> Option<Str> {
     let name = context.image().topic_by_id(id)?.name.as_str();
-    context.rights.has(Operation::Describe, (ResourceType::Topic, name)).then(|| name.into())
+    context.authorization.allows(Operation::Describe, (ResourceType::Topic, name)).then(|| name.into())
 }
 
 fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topic, Refusal> {
@@ -144,7 +144,7 @@ fn add_partitions(
     room: &mut i64,
     validate_only: bool,
 ) -> Result<Vec<MetadataRecord>, Refusal> {
-    context.rights.topic(Operation::Alter, &asked.name)?;
+    context.authorization.topic(Operation::Alter, &asked.name)?;
     let topic = context.image().topic(&asked.name).cloned().ok_or_else(unknown_topic)?;
     let has = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let refuse = |message| Err(Refusal::new(ErrorCode::InvalidPartitions, message));

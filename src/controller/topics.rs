@@ -12,7 +12,7 @@ use klamm_protocol::messages::create_topics_response::{
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::{TopicName, Uuid};
 
 use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text, repeated};
@@ -33,7 +33,7 @@ pub(super) fn create(
     let twice = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
     let too_large = check_size(request, context.config.num_partitions).err();
     let mut answered = BTreeSet::new();
-    let may_all = context.rights.may(Operation::Create);
+    let may_all = context.authorization.allows_on_cluster(Operation::Create);
     for topic in &request.topics {
         let outcome = match (&too_large, twice.contains(topic.name.as_str())) {
             // One answer stands for all entries of the name.
@@ -43,7 +43,7 @@ pub(super) fn create(
             }
             (Some(refusal), _) => Err(refusal.clone()),
             _ if may_all => create_one(context, topic, request.validate_only),
-            _ => match context.rights.topic(Operation::Create, &topic.name) {
+            _ => match context.authorization.topic(Operation::Create, &topic.name) {
                 Ok(_) => create_one(context, topic, request.validate_only),
                 Err(denied) => Err(denied.into()),
             },
@@ -111,7 +111,7 @@ fn create_one(
         configs: Some(described(context, &settings)),
         ..CreatableTopicResult::default()
     };
-    if !context.rights.has(Operation::DescribeConfigs, (ResourceType::Topic, &topic.name)) {
+    if !context.authorization.allows(Operation::DescribeConfigs, (ResourceType::Topic, &topic.name)) {
         (result.num_partitions, result.replication_factor, result.configs) = (-1, -1, Some(Vec::new()));
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
     }

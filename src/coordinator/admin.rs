@@ -6,7 +6,7 @@ use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::list_groups_response::ListedGroup;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::api::{Answer, ApiError, Token};
+use super::api::{ApiError, Response, Token};
 use super::group::{ClassicState, Group};
 use super::records::GroupRecord;
 use super::state::State;
@@ -72,7 +72,7 @@ impl State {
             }
             self.write_group_tombstones(step, group_id);
         }
-        step.effects.answer(token, deletion(group_id, error));
+        step.effects.respond(token, deletion(group_id, error));
     }
 
     /// The group must have no members. Pending member ids are dropped.
@@ -95,10 +95,10 @@ impl State {
 }
 
 /// The DeleteGroups result for one group.
-pub(super) fn deletion(group_id: &Str, error: Option<ApiError>) -> Answer {
+pub(super) fn deletion(group_id: &Str, error: Option<ApiError>) -> Response {
     let (error_code, error_message) = error.map(ApiError::fields).unwrap_or_default();
     let group_id = group_id.clone();
-    Answer::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
+    Response::DeleteGroup(DeletableGroupResult { group_id, error_code, error_message, ..Default::default() })
 }
 
 pub(super) fn has_members(group_id: &str) -> ApiError {

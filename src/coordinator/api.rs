@@ -1,7 +1,7 @@
 //! The requests, responses and effects of a group coordinator shard. A response may come from a later call than its
 //! request; a token links the two.
 
-use klamm_metadata::Rights;
+use klamm_metadata::Authorization;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::Str;
 use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
@@ -34,7 +34,7 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::assignor::Partitions;
-use super::group::StateErrand;
+use super::group::StateTask;
 use super::records::GroupRecord;
 
 /// Identifies a pending request. The caller never reuses one.
@@ -48,11 +48,11 @@ pub struct Client {
     /// The address as Kafka shows it: `/127.0.0.1`.
     pub host: Str,
     /// Regex subscriptions match only the topics that this client may describe.
-    pub rights: Rights,
+    pub authorization: Authorization,
 }
 
 #[derive(Debug)]
-pub struct Asked {
+pub struct ClientRequest {
     pub token: Token,
     pub client: Client,
     pub version: i16,
@@ -102,7 +102,7 @@ pub struct TransactionalCommit {
 
 #[derive(Debug, Clone, PartialEq)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
-pub enum Answer {
+pub enum Response {
     JoinGroup(JoinGroupResponse),
     SyncGroup(SyncGroupResponse),
     Heartbeat(HeartbeatResponse),
@@ -130,14 +130,14 @@ pub struct Effects {
     /// The producer, if the records are part of a transaction.
     pub producer: Option<(ProducerId, ProducerEpoch)>,
     /// To this request and to earlier ones that were waiting.
-    pub answers: Vec<(Token, Answer)>,
+    pub responses: Vec<(Token, Response)>,
     /// To run once the records are committed; reports go to [`crate::Shard::on_state_task_report`].
-    pub errands: Vec<StateErrand>,
+    pub state_tasks: Vec<StateTask>,
 }
 
 impl Effects {
-    pub fn answer(&mut self, token: Token, response: Answer) {
-        self.answers.push((token, response));
+    pub fn respond(&mut self, token: Token, response: Response) {
+        self.responses.push((token, response));
     }
 }
 

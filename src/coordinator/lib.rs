@@ -37,16 +37,16 @@ mod step;
 mod timers;
 pub mod transactions;
 
-pub use api::{Answer, ApiError, Asked, Client, Effects, Request, Token, TransactionalCommit};
+pub use api::{ApiError, Client, ClientRequest, Effects, Request, Response, Token, TransactionalCommit};
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
 pub use group::{
     ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType,
-    InitialDelay, ShareGroup, StateChange, StateErrand, StateReport,
+    InitialDelay, ShareGroup, StateChange, StateReport, StateTask,
 };
 pub use log::{LogError, batches_of, replay};
-pub use offsets::Committed;
+pub use offsets::CommittedOffset;
 pub use partition::{group_partition, is_group_id};
 pub use records::{ForeignKind, GroupRecord, RecordError};
-pub use shard::{GroupSurvey, Shard, TopicChanges};
-pub use step::{Now, Surroundings};
+pub use shard::{GroupSummary, Shard, TopicChanges};
+pub use step::{Now, StepContext};
 pub use timers::Timers;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use klamm_protocol::EncodeError;
 use klamm_record::{
     Batch, BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, ControlKey, ControlType,
-    InflateLimits, ProducerState, Record,
+    DecompressionLimits, ProducerState, Record,
 };
 use klamm_types::Offset;
 use thiserror::Error;
@@ -94,7 +94,7 @@ pub(crate) fn read_batches(
         }
         let batch = Batch::first(&rest)?;
         if batch.header.next_offset() > from {
-            for record in batch.records(&InflateLimits::default())? {
+            for record in batch.records(&DecompressionLimits::default())? {
                 let record = record?;
                 if record.offset >= from {
                     take(&batch.header, record);

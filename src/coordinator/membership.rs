@@ -9,7 +9,7 @@ use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberR
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::api::{Answer, Client, Token};
+use super::api::{Client, Response, Token};
 use super::group::{ClassicGroup, Group, Join, join_error, sync_error};
 use super::partition::is_group_id;
 use super::records::GroupRecord;
@@ -26,13 +26,13 @@ impl State {
         request: &JoinGroupRequest,
     ) {
         if let Err((code, member_id)) = self.check_join(step, request) {
-            return step.effects.answer(token, Answer::JoinGroup(join_error(code, member_id)));
+            return step.effects.respond(token, Response::JoinGroup(join_error(code, member_id)));
         }
         if let Some(Group::Consumer(group)) = self.groups.get(&request.group_id) {
             if !group.is_empty() {
                 let joined = self.join_consumer_group(step, client, version, request);
                 let response = joined.unwrap_or_else(|error| join_error(error.code, Str::empty()));
-                return step.effects.answer(token, Answer::JoinGroup(response));
+                return step.effects.respond(token, Response::JoinGroup(response));
             }
             // An empty consumer group is replaced by a classic group.
             for tombstone in group.tombstones() {
@@ -42,7 +42,7 @@ impl State {
         if !self.groups.contains_key(&request.group_id) {
             if !request.member_id.is_empty() {
                 let rejected = join_error(ErrorCode::UnknownMemberId, request.member_id.clone());
-                return step.effects.answer(token, Answer::JoinGroup(rejected));
+                return step.effects.respond(token, Response::JoinGroup(rejected));
             }
             self.create_classic_group(step, &request.group_id);
         }
@@ -83,7 +83,7 @@ impl State {
             }
             _ => sync_error(ErrorCode::UnknownMemberId),
         };
-        step.effects.answer(token, Answer::SyncGroup(answer));
+        step.effects.respond(token, Response::SyncGroup(answer));
     }
 
     pub(super) fn heartbeat(&mut self, step: &mut Step<'_>, request: &HeartbeatRequest) -> HeartbeatResponse {

@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_metadata::{Image, Rights, Topic};
+use klamm_metadata::{Authorization, Image, Topic};
 use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use klamm_types::{Offset, ProducerId};
 
-use super::api::{Answer, ApiError, Asked, Effects, Request};
+use super::api::{ApiError, ClientRequest, Effects, Request, Response};
 use super::assignor::Partitions;
 use super::group::{Group, StateReport};
-use super::offsets::Committed;
+use super::offsets::CommittedOffset;
 use super::records::GroupRecord;
 use super::state::State;
-use super::step::{Step, Surroundings};
+use super::step::{Step, StepContext};
 use super::timers::Timers;
 
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl Shard {
     }
 
     /// Call after the log is replayed; starts the members' session timers.
-    pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
+    pub fn loaded(&mut self, context: StepContext<'_>) -> Effects {
         self.step(context, |state, step| {
             for group in state.groups.values_mut() {
                 match group {
@@ -62,8 +62,8 @@ impl Shard {
     }
 
     /// The response is in these effects or in those of a later call.
-    pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
-        self.step(context, |state, step| state.handle(step, asked))
+    pub fn handle(&mut self, context: StepContext<'_>, incoming: ClientRequest) -> Effects {
+        self.step(context, |state, step| state.handle(step, incoming))
     }
 
     /// When [`Shard::tick`] is due next.
@@ -73,7 +73,7 @@ impl Shard {
     }
 
     /// Fires the first expired timer; `None` if there is none. Each call's effects are one batch.
-    pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
+    pub fn tick(&mut self, context: StepContext<'_>) -> Option<Effects> {
         let due = self.timers.pop_due(context.now.timer_ms)?;
         Some(self.step(context, |state, step| match state.groups.get_mut(&due.group_id) {
             Some(Group::Classic(group)) => group.timer(step, &due.timer),
@@ -84,24 +84,24 @@ impl Shard {
     }
 
     /// Removes expired offsets, and groups that have neither members nor offsets.
-    pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
+    pub fn expire(&mut self, context: StepContext<'_>) -> Effects {
         self.step(context, State::expire_offsets)
     }
 
-    pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
+    pub fn on_topic_changes(&mut self, context: StepContext<'_>, changes: &TopicChanges) -> Effects {
         self.step(context, |state, step| {
             state.delete_topic_offsets(step, &changes.gone);
             state.consumer_groups_follow(step, &changes.changed);
             for group in state.groups.values_mut() {
                 if let Group::Share(group) = group {
-                    group.follow(step, changes);
+                    group.on_topic_changes(step, changes);
                 }
             }
         })
     }
 
-    pub fn hear(&mut self, context: Surroundings<'_>, report: &StateReport) -> Effects {
-        self.step(context, |state, step| state.hear(step, report))
+    pub fn on_state_task_report(&mut self, context: StepContext<'_>, report: &StateReport) -> Effects {
+        self.step(context, |state, step| state.on_state_task_report(step, report))
     }
 
     #[must_use]
@@ -122,8 +122,8 @@ impl Shard {
 
     /// All groups with their committed offsets.
     #[must_use]
-    pub fn survey(&self) -> Vec<GroupSurvey> {
-        let mut survey = Vec::with_capacity(self.state.groups.len());
+    pub fn group_summaries(&self) -> Vec<GroupSummary> {
+        let mut group_summaries = Vec::with_capacity(self.state.groups.len());
         for (id, group) in &self.state.groups {
             let (members, shared) = match group {
                 Group::Classic(group) => (group.members.len(), Partitions::default()),
@@ -136,28 +136,28 @@ impl Shard {
                 let partitions = partitions.iter().map(|(index, committed)| (*index, committed.offset));
                 (topic.clone(), partitions.collect())
             });
-            survey.push(GroupSurvey { id: id.clone(), members, topics: topics.collect(), shared });
+            group_summaries.push(GroupSummary { id: id.clone(), members, topics: topics.collect(), shared });
         }
-        survey
+        group_summaries
     }
 
     #[must_use]
-    pub fn committed(&self, group_id: &str, topic: &str, partition: i32) -> Option<&Committed> {
+    pub fn committed(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.state.offsets.get(group_id, topic, partition)
     }
 
-    fn step(&mut self, context: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
+    fn step(&mut self, context: StepContext<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
         let mut effects = Effects::default();
-        let Surroundings { now, image, settings, record_bytes_max, draw_id } = context;
+        let StepContext { now, image, settings, record_bytes_max, generate_id } = context;
         let mut step = Step {
             now,
             image,
             settings,
             record_bytes_max,
-            draw_id,
+            generate_id,
             timers: &mut self.timers,
             effects: &mut effects,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
         };
         act(&mut self.state, &mut step);
         effects
@@ -165,38 +165,38 @@ impl Shard {
 }
 
 impl State {
-    fn handle(&mut self, step: &mut Step<'_>, asked: Asked) {
-        let Asked { token, client, version, request } = asked;
-        step.rights = client.rights.clone();
+    fn handle(&mut self, step: &mut Step<'_>, incoming: ClientRequest) {
+        let ClientRequest { token, client, version, request } = incoming;
+        step.authorization = client.authorization.clone();
         let answer = match request {
             Request::JoinGroup(request) => return self.join_group(step, token, &client, version, &request),
             Request::SyncGroup(request) => return self.sync_group(step, token, &request),
-            Request::Heartbeat(request) => Answer::Heartbeat(self.heartbeat(step, &request)),
-            Request::LeaveGroup(request) => Answer::LeaveGroup(self.leave_group(step, &request)),
+            Request::Heartbeat(request) => Response::Heartbeat(self.heartbeat(step, &request)),
+            Request::LeaveGroup(request) => Response::LeaveGroup(self.leave_group(step, &request)),
             Request::OffsetCommit(request) => {
-                Answer::OffsetCommit(self.commit_offsets(step, version, &request))
+                Response::OffsetCommit(self.commit_offsets(step, version, &request))
             }
             Request::TxnOffsetCommit(commit) => {
-                Answer::OffsetCommit(self.commit_offsets_in_transaction(step, version, &commit))
+                Response::OffsetCommit(self.commit_offsets_in_transaction(step, version, &commit))
             }
             Request::OffsetFetch { group, require_stable } => {
-                Answer::OffsetFetch(self.fetch_offsets(&group, require_stable))
+                Response::OffsetFetch(self.fetch_offsets(&group, require_stable))
             }
-            Request::OffsetDelete(request) => Answer::OffsetDelete(self.delete_offsets(step, &request)),
-            Request::DescribeGroups(groups) => Answer::DescribeGroups(
+            Request::OffsetDelete(request) => Response::OffsetDelete(self.delete_offsets(step, &request)),
+            Request::DescribeGroups(groups) => Response::DescribeGroups(
                 groups.iter().map(|group_id| self.describe_group(version, group_id)).collect(),
             ),
-            Request::ListGroups { states, types } => Answer::ListGroups(self.list_groups(&states, &types)),
+            Request::ListGroups { states, types } => Response::ListGroups(self.list_groups(&states, &types)),
             Request::DeleteGroup(group_id) => return self.delete_group(step, token, &group_id),
             Request::ConsumerGroupHeartbeat(request) => {
                 let result = self.consumer_group_heartbeat(step, &client, version, &request);
-                Answer::ConsumerGroupHeartbeat(result.unwrap_or_else(heartbeat_error))
+                Response::ConsumerGroupHeartbeat(result.unwrap_or_else(heartbeat_error))
             }
-            Request::ConsumerGroupDescribe(groups) => Answer::ConsumerGroupDescribe(
+            Request::ConsumerGroupDescribe(groups) => Response::ConsumerGroupDescribe(
                 groups.iter().map(|group_id| self.describe_consumer_group(step, group_id)).collect(),
             ),
             Request::ShareGroupHeartbeat(request) => {
-                Answer::ShareGroupHeartbeat(self.share_group_heartbeat(step, &client, &request))
+                Response::ShareGroupHeartbeat(self.share_group_heartbeat(step, &client, &request))
             }
             Request::AlterShareGroupOffsets(request) => {
                 return self.alter_share_offsets(step, token, &request);
@@ -205,13 +205,13 @@ impl State {
                 return self.delete_share_offsets(step, token, &request);
             }
             Request::ShareGroupDescribe(group_id) => {
-                Answer::ShareGroupDescribe(self.describe_share_group(step.image, group_id))
+                Response::ShareGroupDescribe(self.describe_share_group(step.image, group_id))
             }
-            Request::SharePartitions(group_id) => Answer::SharePartitions(
+            Request::SharePartitions(group_id) => Response::SharePartitions(
                 self.share_group(&group_id).map(|group| group.initialized()).unwrap_or_default(),
             ),
         };
-        step.effects.answer(token, answer);
+        step.effects.respond(token, answer);
     }
 }
 
@@ -225,7 +225,7 @@ fn heartbeat_error(error: ApiError) -> ConsumerGroupHeartbeatResponse {
 
 /// A group's state for metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GroupSurvey {
+pub struct GroupSummary {
     pub id: Str,
     pub members: usize,
     /// The committed offsets: topics with their partitions.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_config::GroupSettings;
-use klamm_metadata::{Image, Rights};
+use klamm_metadata::{Authorization, Image};
 use klamm_types::Uuid;
 
 use super::api::Effects;
@@ -19,14 +19,14 @@ pub struct Now {
 }
 
 /// The inputs of a step.
-pub struct Surroundings<'a> {
+pub struct StepContext<'a> {
     pub now: Now,
     pub image: &'a Arc<Image>,
     pub settings: &'a GroupSettings,
     /// The largest batch that the log accepts.
     pub record_bytes_max: usize,
     /// Generates a unique id.
-    pub draw_id: &'a mut dyn FnMut() -> Uuid,
+    pub generate_id: &'a mut dyn FnMut() -> Uuid,
 }
 
 /// A [`StepContext`] with the shard's timers and the step's effects.
@@ -35,9 +35,9 @@ pub struct Step<'a> {
     pub image: &'a Arc<Image>,
     pub settings: &'a GroupSettings,
     pub record_bytes_max: usize,
-    pub draw_id: &'a mut dyn FnMut() -> Uuid,
+    pub generate_id: &'a mut dyn FnMut() -> Uuid,
     pub timers: &'a mut Timers,
     pub effects: &'a mut Effects,
     /// That of the requesting client; unrestricted in steps without a request.
-    pub rights: Rights,
+    pub authorization: Authorization,
 }

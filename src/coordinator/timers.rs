@@ -21,7 +21,7 @@ pub enum Timer {
     /// Consumer group: the regex subscriptions are due to be resolved.
     RegexRefresh,
     /// Share group: the state task has timed out.
-    Errand,
+    StateTask,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

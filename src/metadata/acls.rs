@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;
-use klamm_security::rights::AclIndex;
-use klamm_security::rights::acl::{Acl, Operation, PatternType, Permission, ResourceType};
+use klamm_security::authorization::AclIndex;
+use klamm_security::authorization::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use klamm_types::Uuid;
 
 #[derive(Default, Debug)]

@@ -6,30 +6,30 @@
 use std::sync::OnceLock;
 
 use klamm_protocol::ApiKey;
-use klamm_security::rights::acl::{Operation, ResourceType};
-use klamm_security::rights::{Asker, Rule};
+use klamm_security::authorization::acl::{Operation, ResourceType};
+use klamm_security::authorization::{Requester, Rule};
 use tracing::{Level, event};
 
 const LOG_TARGET: &str = "klamm::audit";
 
 /// A destination for decisions in addition to the log.
-pub trait Journal: Send + Sync + 'static {
+pub trait AuditSink: Send + Sync + 'static {
     /// The request is blocked during this call.
-    fn note(&self, rule: &Rule<'_>, wish: &Wish<'_>);
+    fn record(&self, rule: &Rule<'_>, action: &Action<'_>);
 }
 
-static SINK: OnceLock<Box<dyn Journal>> = OnceLock::new();
+static SINK: OnceLock<Box<dyn AuditSink>> = OnceLock::new();
 
 /// Installs the sink for all later decisions: every denied request, and every granted operation. Only the first call
 /// has an effect.
-pub fn keep(sink: Box<dyn Journal>) {
+pub fn set_sink(sink: Box<dyn AuditSink>) {
     let _ = SINK.set(sink);
 }
 
 /// An operation to authorize, and its requester.
 #[derive(Debug)]
-pub struct Wish<'a> {
-    pub asker: &'a Asker,
+pub struct Action<'a> {
+    pub requester: &'a Requester,
     pub api: ApiKey,
     pub operation: Operation,
     pub resource: (ResourceType, &'a str),
@@ -48,10 +48,10 @@ pub(super) enum Purpose {
     Describe,
 }
 
-pub(super) fn log(rule: &Rule<'_>, wish: &Wish<'_>, purpose: Purpose) {
+pub(super) fn log(rule: &Rule<'_>, action: &Action<'_>, purpose: Purpose) {
     macro_rules! at {
         ($level:expr) => {
-            event!(target: LOG_TARGET, $level, "{}", log_line(rule, wish))
+            event!(target: LOG_TARGET, $level, "{}", log_line(rule, action))
         };
     }
     match (rule.allows(), purpose) {
@@ -60,18 +60,18 @@ pub(super) fn log(rule: &Rule<'_>, wish: &Wish<'_>, purpose: Purpose) {
         _ => return at!(Level::TRACE),
     }
     if let Some(sink) = SINK.get() {
-        sink.note(rule, wish);
+        sink.record(rule, action);
     }
 }
 
-fn log_line(rule: &Rule<'_>, wish: &Wish<'_>) -> String {
-    let Wish { asker, api, operation, resource: (resource_type, name), references } = wish;
+fn log_line(rule: &Rule<'_>, action: &Action<'_>) -> String {
+    let Action { requester, api, operation, resource: (resource_type, name), references } = action;
     let decided = if rule.allows() { "Allowed" } else { "Denied" };
     format!(
         "Principal = {} is {decided} operation = {operation} from host = {} on resource = {}:LITERAL:{name} for \
          request = {} with resourceRefCount = {references} based on rule {rule}",
-        asker.principal,
-        asker.host,
+        requester.principal,
+        requester.host,
         resource_type.title(),
         api.name(),
     )

@@ -40,7 +40,7 @@ pub struct MetricsSubscription {
 
 /// The union of all subscriptions that match a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WantedMetrics {
+pub struct RequestedMetrics {
     /// Name prefixes; empty requests no metrics.
     pub metrics: BTreeSet<String>,
     pub interval_ms: i32,
@@ -94,7 +94,7 @@ fn invalid(name: &str, value: &str, why: String) -> ConfigError {
     ConfigError::InvalidValue { name: name.to_owned(), value: value.to_owned(), why }
 }
 
-impl WantedMetrics {
+impl RequestedMetrics {
     /// `value_of` returns the client's value for a selector.
     pub fn of<'c>(
         subscriptions: &[MetricsSubscription],
@@ -153,13 +153,13 @@ mod tests {
             parse(&[("metrics", "x."), ("match", "client_id=billing-7,client_source_port=1")]),
         ];
         let subscriptions = subscriptions.map(Result::unwrap);
-        let wanted = WantedMetrics::of(&subscriptions, java_client);
+        let wanted = RequestedMetrics::of(&subscriptions, java_client);
         assert_eq!(wanted.metrics, ["a.", "b.", "c."].map(str::to_owned).into());
         assert_eq!(wanted.interval_ms, 100);
 
         let all = [subscriptions[0].clone(), parse(&[("metrics", "*")]).unwrap()];
-        assert_eq!(WantedMetrics::of(&all, java_client).metrics, ["*".to_owned()].into());
-        let nothing = WantedMetrics::of(&subscriptions[2..], java_client);
+        assert_eq!(RequestedMetrics::of(&all, java_client).metrics, ["*".to_owned()].into());
+        let nothing = RequestedMetrics::of(&subscriptions[2..], java_client);
         assert_eq!((nothing.metrics.len(), nothing.interval_ms), (0, INTERVAL_MS_DEFAULT));
     }
 

@@ -243,7 +243,7 @@ impl Image {
 
     /// The credential of the nearest other user with this mechanism: the model for an unknown user's mock credential.
     #[must_use]
-    pub fn scram_neighbour(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
+    pub fn scram_neighbor(&self, mechanism: i8, user: &str) -> Option<&UserScramCredentialRecord> {
         let place = (mechanism, user.to_owned());
         let after = self.scram.range((Bound::Excluded(&place), Bound::Unbounded)).next();
         let before = || self.scram.range((Bound::Unbounded, Bound::Excluded(&place))).next_back();

@@ -7,25 +7,25 @@
 mod acls;
 mod apply;
 pub mod audit;
+pub mod authorization;
 mod client_metrics;
 mod cluster;
 mod image;
 mod image_records;
 pub mod record;
 mod replay;
-pub mod rights;
 pub mod snapshot;
 pub mod tokens;
 mod topics;
 
 pub use acls::Acls;
 pub use apply::{ApplyError, ImageBuilder};
-pub use client_metrics::{MetricsSubscription, WantedMetrics};
+pub use authorization::{Authorization, Origin};
+pub use client_metrics::{MetricsSubscription, RequestedMetrics};
 pub use cluster::{BrokerEndpoint, BrokerRegistration, VersionRange};
 pub use image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};
 pub use record::{MetadataRecord, RecordError};
 pub use replay::{Replay, ReplayError, records_of_file};
-pub use rights::{Origin, Rights};
 pub use topics::{LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics};
 
 /// The finalized feature that determines which metadata records may be written.

@@ -6,7 +6,7 @@ use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
 use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{DecodeError, DecodeFault, Decoder, Message};
-use klamm_record::{Batch, BatchError, ControlKey, ControlType, InflateLimits};
+use klamm_record::{Batch, BatchError, ControlKey, ControlType, DecompressionLimits};
 use klamm_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
@@ -51,7 +51,7 @@ impl ReplayError {
 #[derive(Debug)]
 pub struct Replay {
     builder: ImageBuilder,
-    formatted_with: Vec<MetadataRecord>,
+    bootstrap_records: Vec<MetadataRecord>,
     voters: Option<VotersRecord>,
     kraft_version: i16,
     epoch: LeaderEpoch,
@@ -63,7 +63,7 @@ impl Default for Replay {
     fn default() -> Self {
         Self {
             builder: Image::default().builder(),
-            formatted_with: Vec::new(),
+            bootstrap_records: Vec::new(),
             voters: None,
             kraft_version: 0,
             epoch: LeaderEpoch(0),
@@ -79,7 +79,7 @@ impl Replay {
     pub fn of(image: &Image) -> Self {
         Self {
             builder: image.builder(),
-            formatted_with: Vec::new(),
+            bootstrap_records: Vec::new(),
             voters: None,
             kraft_version: 0,
             epoch: image.epoch(),
@@ -101,8 +101,8 @@ impl Replay {
                 return Err(ReplayError::Gap { expected: next, found: batch.header.base_offset });
             }
             next = batch.header.next_offset();
-            if id == SnapshotId::FORMATTED && !batch.header.is_control() {
-                return records_of(batch, &mut self.formatted_with);
+            if id == SnapshotId::BOOTSTRAP && !batch.header.is_control() {
+                return records_of(batch, &mut self.bootstrap_records);
             }
             for kind in self.apply_records(batch, Offset::ZERO)? {
                 has_header |= kind == ControlType::SnapshotHeader;
@@ -136,8 +136,8 @@ impl Replay {
     /// The bootstrap records that the directory was formatted with. They are in no image until a leader has appended
     /// them to the log.
     #[must_use]
-    pub fn take_formatted_with(&mut self) -> Vec<MetadataRecord> {
-        std::mem::take(&mut self.formatted_with)
+    pub fn take_bootstrap_records(&mut self) -> Vec<MetadataRecord> {
+        std::mem::take(&mut self.bootstrap_records)
     }
 
     /// The offset of the next batch.
@@ -178,7 +178,7 @@ impl Replay {
     /// Applies the records from `from` on, and returns the types of the control records among them.
     fn apply_records(&mut self, batch: &Batch, from: Offset) -> Result<Vec<ControlType>, ReplayError> {
         let mut kinds = Vec::new();
-        for record in batch.records(&InflateLimits::default())? {
+        for record in batch.records(&DecompressionLimits::default())? {
             let record = record?;
             let (offset, value) = (record.offset, record.value.unwrap_or_default());
             if offset < from {
@@ -226,7 +226,7 @@ pub fn records_of_file(bytes: Bytes) -> Result<Vec<MetadataRecord>, ReplayError>
 }
 
 fn records_of(batch: &Batch, records: &mut Vec<MetadataRecord>) -> Result<(), ReplayError> {
-    for record in batch.records(&InflateLimits::default())? {
+    for record in batch.records(&DecompressionLimits::default())? {
         let record = record?;
         let decoded = MetadataRecord::decode(record.value.unwrap_or_default());
         let offset = record.offset;

@@ -18,7 +18,9 @@ use klamm_protocol::messages::snapshot_footer_record::SnapshotFooterRecord;
 use klamm_protocol::messages::snapshot_header_record::SnapshotHeaderRecord;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, EncodeError, Message, encode_to_bytes};
-use klamm_record::{Batch, BatchBuilder, BatchError, Compression, ControlKey, ControlType, InflateLimits};
+use klamm_record::{
+    Batch, BatchBuilder, BatchError, Compression, ControlKey, ControlType, DecompressionLimits,
+};
 use klamm_types::{LeaderEpoch, Offset};
 use thiserror::Error;
 
@@ -38,7 +40,7 @@ pub struct SnapshotId {
 
 impl SnapshotId {
     /// The snapshot that a directory is formatted with: the first records of its log.
-    pub const FORMATTED: Self = Self { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
+    pub const BOOTSTRAP: Self = Self { end_offset: Offset::ZERO, epoch: LeaderEpoch(0) };
 
     /// `<20 digits>-<10 digits>.checkpoint`
     #[must_use]
@@ -194,7 +196,7 @@ impl SnapshotWriter {
 #[must_use]
 pub fn last_contained_timestamp(first_bytes: &Bytes) -> Option<i64> {
     let batch = Batch::first(first_bytes).ok()?;
-    let record = batch.records(&InflateLimits::default()).ok()?.next()?.ok()?;
+    let record = batch.records(&DecompressionLimits::default()).ok()?.next()?.ok()?;
     let kind = ControlKey::parse(record.key.as_deref()?)?.kind;
     if !batch.header.is_control() || kind != ControlType::SnapshotHeader {
         return None;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_controller::Controller;
-use klamm_server::{Certificates, ControllerListener, Watched, lifeline};
+use klamm_server::{Certificates, ControllerListener, MetricsListener, lifeline};
 use klamm_storage::LogDirectories;
 use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
@@ -15,16 +15,16 @@ use tracing::{error, warn};
 
 use crate::error::{StartError, StopError};
 use crate::lifecycle::{self, Registration};
-use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
+use crate::shutdown::{DRAIN_TIMEOUT, mark_clean};
 
 /// How often the metadata log is checked for retention, time-based snapshots and a failed disk.
-const METADATA_LOOK: Duration = Duration::from_secs(60);
+const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The backoff after a failed controller registration.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// The broker epoch that a node without a broker writes to `.kafka_cleanshutdown`.
 const NO_BROKER: i64 = -1;
 
-pub(crate) struct LoneController {
+pub(crate) struct ControllerOnlyNode {
     directories: Arc<LogDirectories>,
     clock: Arc<dyn Clock>,
     pub(crate) certificates: Arc<Certificates>,
@@ -40,7 +40,7 @@ pub(crate) struct RunningController {
     controller: Controller,
     listener: ControllerListener,
     tasks: Vec<JoinHandle<()>>,
-    _watched: Option<Watched>,
+    _metrics_listener: Option<MetricsListener>,
 }
 
 impl RunningController {
@@ -52,7 +52,7 @@ impl RunningController {
         background: impl Future<Output = ()> + Send + 'static,
         listener: ControllerListener,
         clock: &Arc<dyn Clock>,
-        watched: Option<Watched>,
+        metrics_listener: Option<MetricsListener>,
     ) -> Self {
         let node_id = registration.node_id;
         let tasks = vec![
@@ -62,11 +62,11 @@ impl RunningController {
             task::spawn(lifeline::watch(controller.clone(), node_id)),
             task::spawn(background),
         ];
-        Self { controller, listener, tasks, _watched: watched }
+        Self { controller, listener, tasks, _metrics_listener: metrics_listener }
     }
 }
 
-impl LoneController {
+impl ControllerOnlyNode {
     pub(crate) fn new(
         directories: Arc<LogDirectories>,
         clock: Arc<dyn Clock>,
@@ -104,7 +104,7 @@ impl LoneController {
     pub(crate) async fn failed(&self) {
         while self.directories.all().iter().any(|directory| directory.health().failure().is_none()) {
             tokio::select! {
-                () = self.clock.wait(METADATA_LOOK) => {}
+                () = self.clock.wait(METADATA_CHECK_INTERVAL) => {}
                 () = self.start_failed.notified() => return,
             }
         }
@@ -115,8 +115,8 @@ impl LoneController {
         abort(self.starting).await;
         let Some(running) = self.running.lock().take() else { return Ok(()) };
         abort(running.tasks).await;
-        running.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
-        running.listener.close(DRAIN_PATIENCE).await;
+        running.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
+        running.listener.close(DRAIN_TIMEOUT).await;
         mark_clean(&self.directories, &[], NO_BROKER)
     }
 }
@@ -134,13 +134,13 @@ async fn register(controller: Controller, registration: Registration, clock: Arc
         if !lifecycle::has_no_leader(code) {
             warn!(code = code.name(), "this node is not registered as a controller yet; retrying");
         }
-        clock.wait(RETRY_PAUSE).await;
+        clock.wait(RETRY_BACKOFF).await;
     }
 }
 
 async fn maintain(controller: Controller, clock: Arc<dyn Clock>) {
     loop {
-        clock.wait(METADATA_LOOK).await;
+        clock.wait(METADATA_CHECK_INTERVAL).await;
         controller.maintain();
     }
 }

@@ -20,12 +20,12 @@ mod running;
 mod shutdown;
 mod start;
 
-pub use bootstrap::certificates::{OwnTls, OwnTlsError};
+pub use bootstrap::certificates::{BootstrapCertificates, BootstrapCertificatesError};
 pub use bootstrap::client_files::{
-    ClientCertificate, ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached,
+    ClientCertificate, ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls,
 };
-pub use bootstrap::topics::{AskedTopic, AskedTopicError};
-pub use bootstrap::users::{AskedUser, OwnUsers, OwnUsersError};
+pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
+pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};
 pub use error::{StartError, StopError};
 pub use klamm_server::{AuditFile, AuditLog, AuditTarget, KnowSchemas, NamedSchema};
 pub use running::{Ready, RunningNode};

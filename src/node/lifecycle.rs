@@ -24,12 +24,12 @@ use tracing::{info, warn};
 use crate::error::StartError;
 
 /// The backoff after a retriable registration error.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The heartbeat interval while the broker is fenced or shutting down.
-const CATCH_UP_PAUSE: Duration = Duration::from_millis(50);
-const HAND_OVER_MAX: Duration = Duration::from_secs(10);
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
+const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stopping broker waits for one heartbeat response: the last node to stop finds no controller.
-const LAST_WORD_MAX: Duration = Duration::from_secs(2);
+const SHUTDOWN_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Registration {
@@ -106,17 +106,17 @@ pub(crate) async fn register(
     config: &BrokerConfig,
     clock: &dyn Clock,
 ) -> Result<i64, StartError> {
-    let patience = duration_of_ms(config.cluster.registration_timeout_ms);
-    let deadline = clock.elapsed() + patience;
+    let time_limit = duration_of_ms(config.cluster.registration_timeout_ms);
+    let deadline = clock.elapsed() + time_limit;
     let mut last = None;
     loop {
-        let answer = tokio::select! {
-            answer = controller.register_broker(registration.of_broker()) => answer,
+        let response = tokio::select! {
+            response = controller.register_broker(registration.of_broker()) => response,
             () = clock.wait_until(deadline) => {
-                return Err(given_up(last.unwrap_or(ErrorCode::NotController), patience));
+                return Err(timeout_error(last.unwrap_or(ErrorCode::NotController), time_limit));
             }
         };
-        let code = ErrorCode::from_wire(answer.error_code);
+        let code = ErrorCode::from_wire(response.error_code);
         match code {
             ErrorCode::None => {
                 let mut changes = controller.changes();
@@ -125,7 +125,7 @@ pub(crate) async fn register(
                     .wait_for(|image| {
                         image
                             .broker(registration.node_id)
-                            .is_some_and(|broker| broker.epoch >= answer.broker_epoch)
+                            .is_some_and(|broker| broker.epoch >= response.broker_epoch)
                     })
                     .await;
                 if let Err(code) = register_controller(controller, registration).await {
@@ -135,8 +135,8 @@ pub(crate) async fn register(
                         "the active controller rejected this node's controller registration"
                     );
                 }
-                info!(epoch = answer.broker_epoch, "broker registered");
-                return Ok(answer.broker_epoch);
+                info!(epoch = response.broker_epoch, "broker registered");
+                return Ok(response.broker_epoch);
             }
             ErrorCode::NotController
             | ErrorCode::DuplicateBrokerRegistration
@@ -151,15 +151,15 @@ pub(crate) async fn register(
             code => return Err(StartError::Registration(code)),
         }
         if clock.elapsed() >= deadline {
-            return Err(given_up(code, patience));
+            return Err(timeout_error(code, time_limit));
         }
-        clock.wait(RETRY_PAUSE).await;
+        clock.wait(RETRY_BACKOFF).await;
     }
 }
 
-fn given_up(code: ErrorCode, patience: Duration) -> StartError {
+fn timeout_error(code: ErrorCode, time_limit: Duration) -> StartError {
     match has_no_leader(code) {
-        true => StartError::NoLeader(patience),
+        true => StartError::NoLeader(time_limit),
         false => StartError::Registration(code),
     }
 }
@@ -175,8 +175,8 @@ pub(crate) async fn register_controller(
     registration: &Registration,
 ) -> Result<(), ErrorCode> {
     let Some(endpoint) = &registration.controller_endpoint else { return Ok(()) };
-    let answer = controller.register_controller(registration.of_controller(endpoint)).await;
-    match ErrorCode::from_wire(answer.error_code) {
+    let response = controller.register_controller(registration.of_controller(endpoint)).await;
+    match ErrorCode::from_wire(response.error_code) {
         ErrorCode::None => Ok(()),
         code => Err(code),
     }
@@ -189,13 +189,13 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
     loop {
         failed_directories.mark_unchanged();
         leader.mark_unchanged();
-        let answer = tokio::select! {
-            answer = core.controller.heartbeat(heartbeat(&core, &registration, false)) => answer,
+        let response = tokio::select! {
+            response = core.controller.heartbeat(heartbeat(&core, &registration, false)) => response,
             () = core.stopping() => return,
         };
-        match ErrorCode::from_wire(answer.error_code) {
+        match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {
-                let opens = !answer.is_fenced;
+                let opens = !response.is_fenced;
                 if unfenced.send_replace(opens) != opens {
                     let state = if opens { "unfenced" } else { "fenced" };
                     info!("the controller has {state} this broker");
@@ -216,7 +216,7 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
         }
         let interval_ms = u64::try_from(core.config().cluster.heartbeat_interval_ms).unwrap_or(1);
         let is_open = *unfenced.borrow();
-        let pause = if is_open { Duration::from_millis(interval_ms) } else { CATCH_UP_PAUSE };
+        let pause = if is_open { Duration::from_millis(interval_ms) } else { CATCH_UP_INTERVAL };
         tokio::select! {
             () = core.clock.wait(pause) => {}
             // Report a failed directory immediately, so that its leaderships move.
@@ -244,18 +244,18 @@ fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> 
 }
 
 /// Returns when the controller has moved the leaderships and allows the shutdown, or on a timeout.
-pub(crate) async fn hand_over(core: &Core, registration: &Registration) {
-    let deadline = core.clock.elapsed() + HAND_OVER_MAX;
+pub(crate) async fn controlled_shutdown(core: &Core, registration: &Registration) {
+    let deadline = core.clock.elapsed() + CONTROLLED_SHUTDOWN_TIMEOUT;
     while core.clock.elapsed() < deadline {
-        let asking = core.controller.heartbeat(heartbeat(core, registration, true));
-        let answer = tokio::select! {
-            answer = asking => answer,
-            () = core.clock.wait(LAST_WORD_MAX) => break,
+        let pending = core.controller.heartbeat(heartbeat(core, registration, true));
+        let response = tokio::select! {
+            response = pending => response,
+            () = core.clock.wait(SHUTDOWN_HEARTBEAT_TIMEOUT) => break,
         };
-        if answer.should_shut_down || answer.error_code != 0 {
+        if response.should_shut_down || response.error_code != 0 {
             return;
         }
-        core.clock.wait(CATCH_UP_PAUSE).await;
+        core.clock.wait(CATCH_UP_INTERVAL).await;
     }
     warn!("controlled shutdown timed out: the controller did not move all leaderships to other brokers");
 }

@@ -11,17 +11,17 @@ use klamm_net::socket::Socket;
 use klamm_net::tls::TlsServer;
 use klamm_security::Principal;
 use klamm_server::{
-    AuditFile, AuditLog, Certificates, ControllerListener, KnowSchemas, RunningBroker, VerifyTransactions,
-    Watched, Work, inter_broker_address,
+    AuditFile, AuditLog, Certificates, ControllerListener, KnowSchemas, MetricsListener, RunningBroker,
+    VerifyTransactions, Work, inter_broker_address,
 };
 use klamm_storage::StorageError;
 use klamm_types::Boxed;
 use tokio::net::UnixStream;
 
-use crate::controller_only::LoneController;
+use crate::controller_only::ControllerOnlyNode;
 use crate::error::StopError;
 use crate::lifecycle::{self, Registration};
-use crate::shutdown::{DRAIN_PATIENCE, mark_clean};
+use crate::shutdown::{DRAIN_TIMEOUT, mark_clean};
 
 /// The listener name of commands that come through the log directory's socket. Configured names are in upper case, so no
 /// SASL settings can apply to it.
@@ -69,19 +69,19 @@ fn list(f: &mut fmt::Formatter<'_>, listeners: &[ListenAddress]) -> fmt::Result 
 
 /// A running broker, or a controller-only node. Dropping it without [`RunningNode::shutdown`] is an unclean shutdown.
 pub struct RunningNode {
-    pub(crate) part: Part,
+    pub(crate) part: NodeRole,
     pub(crate) ready: Ready,
     /// The metrics endpoint, which stays open until the shutdown is complete.
-    pub(crate) watched: Option<Watched>,
+    pub(crate) metrics_listener: Option<MetricsListener>,
 }
 
-pub(crate) enum Part {
-    Broker(Box<Serving>),
-    Controller(Box<LoneController>),
+pub(crate) enum NodeRole {
+    Broker(Box<BrokerNode>),
+    Controller(Box<ControllerOnlyNode>),
 }
 
 /// A node with the broker role, which may be a controller too.
-pub(crate) struct Serving {
+pub(crate) struct BrokerNode {
     pub(crate) broker: RunningBroker,
     /// Open if the node is a controller of a cluster.
     pub(crate) controller_listener: Option<ControllerListener>,
@@ -97,22 +97,22 @@ impl RunningNode {
 
     pub(crate) fn broker(&self) -> Option<&RunningBroker> {
         match &self.part {
-            Part::Broker(serving) => Some(&serving.broker),
-            Part::Controller(_) => None,
+            NodeRole::Broker(serving) => Some(&serving.broker),
+            NodeRole::Controller(_) => None,
         }
     }
 
     pub(crate) fn broker_mut(&mut self) -> Option<&mut RunningBroker> {
         match &mut self.part {
-            Part::Broker(serving) => Some(&mut serving.broker),
-            Part::Controller(_) => None,
+            NodeRole::Broker(serving) => Some(&mut serving.broker),
+            NodeRole::Controller(_) => None,
         }
     }
 
     fn certificates(&self) -> &Certificates {
         match &self.part {
-            Part::Broker(serving) => serving.broker.certificates(),
-            Part::Controller(controller) => &controller.certificates,
+            NodeRole::Broker(serving) => serving.broker.certificates(),
+            NodeRole::Controller(controller) => &controller.certificates,
         }
     }
 
@@ -177,7 +177,7 @@ impl RunningNode {
     /// Reloads the certificates whose files have changed. Returns `false` if the node has none.
     pub fn renew_certificates(&self) -> bool {
         let certificates = self.certificates();
-        certificates.look(true);
+        certificates.reload_changed(true);
         !certificates.is_empty()
     }
 
@@ -202,20 +202,20 @@ impl RunningNode {
     /// Resolves when the node can no longer serve because its log directories have failed.
     pub async fn failed(&self) {
         match &self.part {
-            Part::Broker(serving) => serving.broker.failed().await,
-            Part::Controller(controller) => controller.failed().await,
+            NodeRole::Broker(serving) => serving.broker.failed().await,
+            NodeRole::Controller(controller) => controller.failed().await,
         }
     }
 
     /// Completes the requests in flight, closes the logs and marks the directories clean.
     pub fn shutdown(self) -> Boxed<'static, Result<(), StopError>> {
         Box::pin(async move {
-            let Self { part, ready: _, watched } = self;
+            let Self { part, ready: _, metrics_listener } = self;
             let stopped = match part {
-                Part::Broker(serving) => serving.shutdown().await,
-                Part::Controller(controller) => controller.shutdown().await,
+                NodeRole::Broker(serving) => serving.shutdown().await,
+                NodeRole::Controller(controller) => controller.shutdown().await,
             };
-            drop(watched);
+            drop(metrics_listener);
             stopped
         })
     }
@@ -225,21 +225,21 @@ fn no_work<T: 'static>() -> Work<T> {
     Box::pin(async { None })
 }
 
-impl Serving {
+impl BrokerNode {
     async fn shutdown(self) -> Result<(), StopError> {
         let Self { broker, controller_listener, registration } = self;
         let core = Arc::clone(broker.core());
         if let Some(registration) = registration
             && core.config().cluster.controlled_shutdown_enable
         {
-            lifecycle::hand_over(&core, &registration).await;
+            lifecycle::controlled_shutdown(&core, &registration).await;
         }
         let points =
-            broker.stop(DRAIN_PATIENCE).await.map_err(|error| StopError::Broken(error.to_string()))?;
+            broker.stop(DRAIN_TIMEOUT).await.map_err(|error| StopError::Internal(error.to_string()))?;
         let broker_epoch = core.controller.broker_epoch();
-        core.controller.shutdown().await.map_err(|error| StopError::Broken(error.to_string()))?;
+        core.controller.shutdown().await.map_err(|error| StopError::Internal(error.to_string()))?;
         if let Some(listener) = controller_listener {
-            listener.close(DRAIN_PATIENCE).await;
+            listener.close(DRAIN_TIMEOUT).await;
         }
         mark_clean(&core.directories, &points, broker_epoch)
     }

@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
-use klamm_storage::{LogDirectories, LogPoint};
+use klamm_storage::{LogCheckpoint, LogDirectories};
 use tracing::{info, warn};
 
 use crate::error::StopError;
 
 /// How long a shutdown waits for clients to receive their outstanding responses.
-pub(crate) const DRAIN_PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Writes the checkpoints and `.kafka_cleanshutdown`, as the last step of a shutdown.
 pub(crate) fn mark_clean(
     directories: &LogDirectories,
-    points: &[LogPoint],
+    points: &[LogCheckpoint],
     broker_epoch: i64,
 ) -> Result<(), StopError> {
     let all = directories.all().len() + directories.failed().len();

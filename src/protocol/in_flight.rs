@@ -60,7 +60,7 @@ pub fn request(group: &str) -> DescribeShareGroupOffsetsRequest {
 
 /// Whether a request uses the extension.
 #[must_use]
-pub fn is_asked(request: &DescribeShareGroupOffsetsRequest) -> bool {
+pub fn is_requested(request: &DescribeShareGroupOffsetsRequest) -> bool {
     request.unknown_tags.iter().any(|(tag, _)| tag == TAG)
 }
 

@@ -213,7 +213,7 @@ impl Query {
 
 #[cfg(test)]
 mod tests {
-    use klamm_record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
+    use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, HeaderRef, Scratch};
 
     use super::*;
 
@@ -224,7 +224,7 @@ mod tests {
         let bytes = builder.build().unwrap();
         let mut scratch = Scratch::new();
         let batch = BatchRef::first(&bytes).unwrap();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         Query::compile(query).unwrap().test("orders", &records.next().unwrap().unwrap())
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::compression::{InflateLimits, Scratch};
+use super::compression::{DecompressionLimits, Scratch};
 use super::control::{ControlKey, ControlType};
 use super::error::BatchError;
 use super::header::{BATCH_HEADER_SIZE, BatchHeader, CRC_FROM};
@@ -51,7 +51,7 @@ impl<'a> BatchRef<'a> {
     /// the CRC.
     pub fn records<'s>(
         &self,
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
         scratch: &'s mut Scratch,
     ) -> Result<RecordReader<'s>, BatchError>
     where
@@ -64,7 +64,7 @@ impl<'a> BatchRef<'a> {
     #[must_use]
     pub fn is_abort_marker(&self) -> bool {
         let mut scratch = Scratch::new();
-        let records = self.records(&InflateLimits::default(), &mut scratch).ok();
+        let records = self.records(&DecompressionLimits::default(), &mut scratch).ok();
         let Some(mut records) = records.filter(|_| self.header.is_control()) else { return false };
         let key = records.next().and_then(Result::ok).and_then(|record| ControlKey::parse(record.key?));
         key.is_some_and(|key| key.kind == ControlType::Abort)
@@ -92,7 +92,7 @@ impl Batch {
 
     /// Reads the records as owned values. They share the batch's bytes or, if it is compressed, one decompressed
     /// buffer.
-    pub fn records(&self, limits: &InflateLimits) -> Result<OwnedRecords, BatchError> {
+    pub fn records(&self, limits: &DecompressionLimits) -> Result<OwnedRecords, BatchError> {
         OwnedRecords::new(&self.header, &self.bytes.slice(BATCH_HEADER_SIZE..), limits)
     }
 }

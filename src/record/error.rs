@@ -37,7 +37,7 @@ pub enum BatchError {
     Decompression { codec: Codec, why: String },
     /// The decompressed records exceed the limit.
     #[error("the {} data decompresses to more than {limit} bytes", codec.name())]
-    InflatesTooFar { codec: Codec, limit: u64 },
+    DecompressedTooLarge { codec: Codec, limit: u64 },
     /// A record is malformed.
     #[error("record {index}: {fault}")]
     Record {

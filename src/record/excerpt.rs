@@ -13,12 +13,12 @@ const LANDMARK_BYTES: usize = 2048;
 
 /// A sparse index of a batch's decompressed records: offset deltas and their positions.
 #[derive(Debug)]
-pub struct Landmarks {
+pub struct RecordPositions {
     marks: Vec<(i32, usize)>,
     end: usize,
 }
 
-impl Landmarks {
+impl RecordPositions {
     /// Returns `None` if the records are malformed.
     #[must_use]
     pub fn of(records: &[u8]) -> Option<Self> {
@@ -93,7 +93,7 @@ fn take_record<'a>(records: &mut &'a [u8]) -> Option<(i32, &'a [u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Batch, BatchBuilder, Compression, InflateLimits, Record};
+    use crate::{Batch, BatchBuilder, Compression, DecompressionLimits, Record};
 
     #[test]
     fn an_excerpt_has_the_chosen_records_of_a_batch_with_holes() {
@@ -103,7 +103,7 @@ mod tests {
         }
         let whole = Batch::first(&builder.build().unwrap()).unwrap();
         let records = whole.as_ref().payload();
-        let (landmarks, mut excerpt) = (Landmarks::of(records).unwrap(), Excerpt::of(&whole.header));
+        let (landmarks, mut excerpt) = (RecordPositions::of(records).unwrap(), Excerpt::of(&whole.header));
         let chosen = [0..=0, 7..=7, 499..=900, 2998..=2998];
         chosen.iter().for_each(|deltas| excerpt.add(&records[landmarks.around(deltas)], deltas));
         assert!(landmarks.around(&(1500..=1500)).len() < 2 * LANDMARK_BYTES);
@@ -111,7 +111,7 @@ mod tests {
         let excerpt = Batch::first(&excerpt.build().into()).unwrap();
         excerpt.as_ref().check_crc().unwrap();
         let read = |batch: &Batch| -> Vec<Record> {
-            batch.records(&InflateLimits::default()).unwrap().map(Result::unwrap).collect()
+            batch.records(&DecompressionLimits::default()).unwrap().map(Result::unwrap).collect()
         };
         let mut expected = read(&whole);
         expected.retain(|record| chosen.iter().any(|deltas| deltas.contains(&(record.offset.0 as i32))));

@@ -4,7 +4,7 @@
 //! varints of at most two bytes. It reports no errors: it stops at any other record, and the caller continues with the
 //! general parser.
 
-use super::walk::are_headers;
+use super::validate::are_headers;
 
 /// The longest length, attributes, timestamp delta, offset delta and key length that the fast path accepts.
 const HEAD_SIZE: usize = 9;
@@ -73,7 +73,7 @@ fn field_size(length: usize) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::walk::step;
+    use crate::validate::step;
     use crate::{BATCH_HEADER_SIZE, BatchBuilder, Codec, Compression};
 
     /// The count, the max timestamp delta and its first record, and whether a key is null, by the general parser.

@@ -11,7 +11,7 @@
 use flate2::Crc;
 use klamm_types::Offset;
 
-use super::compression::{Codec, InflateLimits, Scratch, fix_lz4_header_checksum, inflate_to_vec};
+use super::compression::{Codec, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum};
 use super::error::BatchError;
 use super::header::{BatchFrame, CODEC_MASK, LOG_APPEND_TIME_BIT, NO_TIMESTAMP, TimestampType};
 
@@ -100,7 +100,7 @@ impl<'a> LegacyMessage<'a> {
     /// itself.
     pub fn for_each(
         &self,
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
         scratch: &mut Scratch,
         mut visit: impl FnMut(&LegacyMessage<'_>),
     ) -> Result<(), BatchError> {
@@ -111,8 +111,8 @@ impl<'a> LegacyMessage<'a> {
         }
         let packed = self.value.unwrap_or_default();
         let plain = match (codec, self.magic) {
-            (Codec::Lz4, 0) => inflate_to_vec(codec, &fix_lz4_header_checksum(packed), limits, scratch)?,
-            _ => inflate_to_vec(codec, packed, limits, scratch)?,
+            (Codec::Lz4, 0) => decompress_to_vec(codec, &fix_lz4_header_checksum(packed), limits, scratch)?,
+            _ => decompress_to_vec(codec, packed, limits, scratch)?,
         };
         let mut inner = Vec::new();
         let mut rest = &*plain;
@@ -174,7 +174,7 @@ mod tests {
             bytes.extend([0, 0, 0, 0, magic, attributes]);
             bytes.extend(&tail);
             if let Ok(message) = LegacyMessage::first(&bytes) {
-                let _ = message.for_each(&InflateLimits::default(), &mut Scratch::new(), |inner| {
+                let _ = message.for_each(&DecompressionLimits::default(), &mut Scratch::new(), |inner| {
                     let _ = inner.is_valid();
                 });
             }

@@ -45,25 +45,28 @@ mod not_before;
 mod reader;
 mod rewrite;
 mod stored;
+mod validate;
 mod varint;
-mod walk;
 
 pub use batch::{Batch, BatchRef, Batches, batches};
 pub use builder::{BatchBuilder, ProducerState};
 pub use compression::{
-    Codec, Compression, Compressor, InflateLimits, InvalidLevel, Scratch, compress, inflate_to_vec,
+    Codec, Compression, Compressor, DecompressionLimits, InvalidLevel, Scratch, compress, decompress_to_vec,
 };
 pub use control::{CONTROL_KEY_VERSION, ControlKey, ControlType, EndMarker};
 pub use crc32c::{crc32c, crc32c_append};
 pub use error::{BatchError, RecordFault};
-pub use excerpt::{Excerpt, Landmarks};
+pub use excerpt::{Excerpt, RecordPositions};
 pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
     TimestampType, advance_sequence, assign_offsets,
 };
 pub use legacy::LegacyMessage;
-pub use not_before::{NOT_BEFORE_HEADER, NoTime};
+pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
 pub use rewrite::{Rewrite, assign_producer, empty_batch, recompress, rewrite, stamp};
 pub use stored::{StoredFault, check_records, check_stored};
-pub use walk::{RECORD_ERRORS_MAX, RecordError, ValidatedBatch, WalkError, WalkErrorKind, WalkRules, walk};
+pub use validate::{
+    RECORD_ERRORS_MAX, RecordError, ValidatedBatch, ValidationError, ValidationErrorKind, ValidationRules,
+    validate,
+};

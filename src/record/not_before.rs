@@ -12,13 +12,13 @@ pub const NOT_BEFORE_HEADER: &str = "klamm-not-before";
 #[error(
     "the header {NOT_BEFORE_HEADER} is not a valid time; write it as text: milliseconds since 1970, or as in 2027-01-31T08:00:00Z"
 )]
-pub struct NoTime;
+pub struct InvalidNotBefore;
 
 impl RecordRef<'_> {
     /// The time in the record's last such header.
-    pub fn not_before_ms(&self) -> Result<Option<i64>, NoTime> {
+    pub fn not_before_ms(&self) -> Result<Option<i64>, InvalidNotBefore> {
         let header = self.headers.iter().filter(|header| header.key == NOT_BEFORE_HEADER.as_bytes()).last();
-        header.and_then(|header| header.value).map(|value| parse(value).ok_or(NoTime)).transpose()
+        header.and_then(|header| header.value).map(|value| parse(value).ok_or(InvalidNotBefore)).transpose()
     }
 }
 

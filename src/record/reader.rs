@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use klamm_types::Offset;
 
-use super::compression::{Codec, InflateLimits, Scratch, Window, decompress_to_bytes};
+use super::compression::{Codec, DecompressionLimits, Scratch, Window, decompress_to_bytes};
 use super::error::{BatchError, RecordFault};
 use super::header::{BatchHeader, NO_SEQUENCE, TimestampType, advance_sequence};
 use super::varint::{take_varint, take_varlong};
@@ -191,7 +191,7 @@ impl<'s> RecordReader<'s> {
     pub(super) fn new(
         header: &BatchHeader,
         payload: &'s [u8],
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
         scratch: &'s mut Scratch,
     ) -> Result<Self, BatchError> {
         let count = header.record_count;
@@ -287,7 +287,7 @@ impl OwnedRecords {
     pub(super) fn new(
         header: &BatchHeader,
         payload: &Bytes,
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
     ) -> Result<Self, BatchError> {
         let count = header.record_count;
         if count < 0 {

@@ -3,13 +3,13 @@
 
 use super::batch::BatchRef;
 use super::builder::ProducerState;
-use super::compression::{Compression, Compressor, InflateLimits, Scratch, inflate_to_vec};
+use super::compression::{Compression, Compressor, DecompressionLimits, Scratch, decompress_to_vec};
 use super::error::BatchError;
 use super::header::{
     ATTRIBUTES_AT, BATCH_HEADER_SIZE, BatchHeader, CODEC_MASK, DELETE_HORIZON_BIT, LENGTH_AT,
     LOG_APPEND_TIME_BIT, LOG_OVERHEAD, MAX_TIMESTAMP_AT, NO_TIMESTAMP, PRODUCER_ID_AT, TimestampType, seal,
 };
-use super::walk::{ValidatedBatch, WalkError, WalkRules, check_size};
+use super::validate::{ValidatedBatch, ValidationError, ValidationRules, check_size};
 
 /// The change that a validated batch needs before it is appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,9 +26,9 @@ pub enum Rewrite {
 pub fn rewrite(
     batch: &[u8],
     validated: &ValidatedBatch,
-    rules: &WalkRules,
+    rules: &ValidationRules,
     scratch: &mut Scratch,
-) -> Result<Vec<u8>, WalkError> {
+) -> Result<Vec<u8>, ValidationError> {
     let batch = &batch[..validated.header.size()];
     let mut out = match validated.rewrite {
         Rewrite::None => return Ok(batch.to_vec()),
@@ -66,11 +66,11 @@ pub fn assign_producer(batch: &mut [u8], producer: ProducerState) {
 pub fn recompress(
     batch: &[u8],
     compression: Compression,
-    limits: &InflateLimits,
+    limits: &DecompressionLimits,
     scratch: &mut Scratch,
 ) -> Result<Vec<u8>, BatchError> {
     let batch = BatchRef::first(batch)?;
-    let plain = inflate_to_vec(batch.header.codec()?, batch.payload(), limits, scratch)?;
+    let plain = decompress_to_vec(batch.header.codec()?, batch.payload(), limits, scratch)?;
     let mut out = Vec::with_capacity(BATCH_HEADER_SIZE + plain.len());
     out.extend_from_slice(&batch.bytes[..BATCH_HEADER_SIZE]);
     Compressor::new(compression).compress_into(&plain, &mut out)?;

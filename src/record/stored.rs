@@ -7,11 +7,11 @@
 use thiserror::Error;
 
 use super::batch::BatchRef;
-use super::compression::{Codec, InflateLimits, Scratch};
+use super::compression::{Codec, DecompressionLimits, Scratch};
 use super::error::{BatchError, RecordFault};
 use super::fast_path::step_fast_path;
 use super::header::BatchHeader;
-use super::walk::{step, step_window};
+use super::validate::{step, step_window};
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StoredFault {
@@ -61,7 +61,7 @@ impl StoredFault {
 /// Checks the CRC, then header and records.
 pub fn check_stored(
     batch: &BatchRef<'_>,
-    limits: &InflateLimits,
+    limits: &DecompressionLimits,
     scratch: &mut Scratch,
 ) -> Result<(), StoredFault> {
     batch.check_crc()?;
@@ -71,7 +71,7 @@ pub fn check_stored(
 /// Checks everything but the CRC.
 pub fn check_records(
     batch: &BatchRef<'_>,
-    limits: &InflateLimits,
+    limits: &DecompressionLimits,
     scratch: &mut Scratch,
 ) -> Result<(), StoredFault> {
     let header = &batch.header;
@@ -159,7 +159,7 @@ mod tests {
     }
 
     fn check(bytes: &[u8]) -> Result<(), StoredFault> {
-        check_stored(&BatchRef::first(bytes)?, &InflateLimits::default(), &mut Scratch::new())
+        check_stored(&BatchRef::first(bytes)?, &DecompressionLimits::default(), &mut Scratch::new())
     }
 
     #[test]

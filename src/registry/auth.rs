@@ -105,14 +105,14 @@ pub struct ClusterAuthenticator {
 impl ClusterAuthenticator {
     async fn connect_as(&self, user: &str, password: &str) -> Result<Option<Permissions>, ClientError> {
         let mut config = self.config.clone();
-        if config.log_in_as(user, password).is_err() {
+        if config.set_credentials(user, password).is_err() {
             return Ok(None);
         }
         let cluster = match Cluster::connect(self.bootstrap.clone(), config.client).await {
             Err(ClientError::Connection(ConnectionError::Login { .. })) => return Ok(None),
             cluster => cluster?,
         };
-        Ok(Some(Permissions::query(&cluster.home().await?, &self.topic).await?))
+        Ok(Some(Permissions::query(&cluster.any_connection().await?, &self.topic).await?))
     }
 }
 

@@ -151,7 +151,7 @@ impl Election {
             ..Default::default()
         };
         let sent = cluster.clock().elapsed();
-        let synced = coordinator.ask(|_| sync.clone(), i16::MAX, |response| response.error_code).await?;
+        let synced = coordinator.call(|_| sync.clone(), i16::MAX, |response| response.error_code).await?;
         if synced.error_code != 0 {
             return Ok(());
         }
@@ -184,7 +184,7 @@ impl Election {
             cluster.clock().wait(HEARTBEAT).await;
             let sent = cluster.clock().elapsed();
             let response =
-                coordinator.ask(|_| heartbeat.clone(), i16::MAX, |response| response.error_code).await?;
+                coordinator.call(|_| heartbeat.clone(), i16::MAX, |response| response.error_code).await?;
             match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None => self.renew_lease(sent),
                 ErrorCode::UnknownMemberId => {
@@ -217,7 +217,7 @@ impl Election {
                 ..Default::default()
             };
             let response =
-                coordinator.ask(|_| request.clone(), i16::MAX, |response| response.error_code).await?;
+                coordinator.call(|_| request.clone(), i16::MAX, |response| response.error_code).await?;
             match ErrorCode::from_wire(response.error_code) {
                 ErrorCode::None => {
                     *member = response.member_id.clone();
@@ -253,7 +253,7 @@ impl Election {
                 LeaveGroupRequest { group_id, members, ..Default::default() }
             }
         };
-        if let Err(error) = coordinator.ask(request, i16::MAX, |response| response.error_code).await {
+        if let Err(error) = coordinator.call(request, i16::MAX, |response| response.error_code).await {
             tracing::debug!("cannot leave the group of registries: {error}");
         }
     }

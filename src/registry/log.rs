@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{
-    AppendError, Cluster, Consumer, Delivery, DeliveryCause, NewRecord, Producer, ProducerOptions, Pulled,
-    Reading, TopicHandle,
+    AppendError, Cluster, Consumer, ConsumerEvent, Delivery, DeliveryCause, NewRecord, Producer,
+    ProducerOptions, ReadState, TopicHandle,
 };
 use klamm_protocol::ErrorCode;
 use klamm_schemas::registry::{Key, Record, State};
@@ -172,7 +172,7 @@ impl Log {
             }
             let delivered = delivery.outcome.map_err(|error| {
                 let failure = match &error.cause {
-                    DeliveryCause::GaveUp { .. } => WriteFailure::TimedOut,
+                    DeliveryCause::TimedOut { .. } => WriteFailure::TimedOut,
                     _ if error.code() == Some(ErrorCode::MessageTooLarge) => WriteFailure::TooLarge,
                     _ => WriteFailure::Other,
                 };
@@ -193,10 +193,10 @@ async fn read(
     short_decisions: Arc<tokio::sync::RwLock<()>>,
     position_sender: watch::Sender<Result<i64, String>>,
 ) {
-    let mut reading = Reading::default();
+    let mut reading = ReadState::default();
     while let Some(pulled) = consumer.next().await {
         match pulled {
-            Pulled::Data(fetched) => {
+            ConsumerEvent::Data(fetched) => {
                 let _exclusive = short_decisions.write().await;
                 let mut changed = state.write();
                 // Copies the state only if a long decision still uses it.
@@ -211,13 +211,15 @@ async fn read(
                 }
                 drop(position_sender.send_replace(Ok(fetched.next_position().0)));
             }
-            Pulled::MadeAgain { .. } => {
+            ConsumerEvent::TopicRecreated { .. } => {
                 tracing::warn!("the schemas topic was deleted and recreated");
                 *state.write() = Arc::default();
                 drop(position_sender.send_replace(Ok(0)));
             }
-            Pulled::Delayed(_, error) => tracing::warn!("cannot read the schemas topic, retrying: {error}"),
-            Pulled::Failed(_, error) => {
+            ConsumerEvent::Delayed(_, error) => {
+                tracing::warn!("cannot read the schemas topic, retrying: {error}")
+            }
+            ConsumerEvent::Failed(_, error) => {
                 tracing::error!("cannot read the schemas topic: {error}");
                 drop(position_sender.send_replace(Err(error.to_string())));
                 return;

@@ -27,7 +27,7 @@ pub fn consume(cluster: &Cluster, topic: &str) -> Result<Consumer, RegistryError
     };
     let options = ConsumerOptions {
         isolation: IsolationLevel::ReadUncommitted,
-        is_patient: true,
+        retries_forever: true,
         ..ConsumerOptions::default()
     };
     Ok(Consumer::start(cluster, &options, vec![assignment]))

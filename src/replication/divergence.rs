@@ -59,7 +59,7 @@ pub enum Resume {
     /// The leader no longer has any of its records: restart at the leader's log start offset.
     StartAt(Offset),
     /// Continue at the current offset.
-    GoOn,
+    Continue,
 }
 
 /// A replica that is ahead of its leader retains the records that both have (KAFKA-2143).
@@ -70,7 +70,7 @@ pub fn resume(leader_start: Offset, leader_end: Offset, log_end_offset: Offset) 
     } else if leader_start > log_end_offset {
         Resume::StartAt(leader_start)
     } else {
-        Resume::GoOn
+        Resume::Continue
     }
 }
 
@@ -107,6 +107,6 @@ mod tests {
     fn kafka_2143_a_replica_ahead_of_its_leader_is_truncated_to_the_leaders_end_offset() {
         assert_eq!(resume(Offset(0), Offset(90), Offset(100)), Resume::TruncateTo(Offset(90)));
         assert_eq!(resume(Offset(50), Offset(90), Offset(40)), Resume::StartAt(Offset(50)));
-        assert_eq!(resume(Offset(50), Offset(90), Offset(50)), Resume::GoOn);
+        assert_eq!(resume(Offset(50), Offset(90), Offset(50)), Resume::Continue);
     }
 }

@@ -25,8 +25,8 @@ use tokio::task::spawn_blocking;
 use tracing::{debug, error, info, warn};
 
 use super::divergence::Resume;
-use super::fetchers::Sources;
-use super::follower::{Position, Sent, Taken};
+use super::fetchers::FetcherContext;
+use super::follower::{FetchPosition, FetchedData, FollowerAppend};
 use super::follower_session::{Key, Session, SessionResponse, key_of};
 use super::leader::LogOffsets;
 use super::partition::{Partition, PartitionError};
@@ -86,7 +86,7 @@ impl Inbox {
 
 pub(super) struct ReplicaFetcher {
     leader: BrokerId,
-    sources: Arc<dyn Sources>,
+    context: Arc<dyn FetcherContext>,
     throttle: Arc<Throttle>,
     inbox: Arc<Inbox>,
     connection: Option<Connection>,
@@ -108,13 +108,13 @@ pub(super) struct ReplicaFetcher {
 impl ReplicaFetcher {
     pub(super) fn new(
         leader: BrokerId,
-        sources: Arc<dyn Sources>,
+        context: Arc<dyn FetcherContext>,
         throttle: Arc<Throttle>,
         inbox: Arc<Inbox>,
     ) -> Self {
         Self {
             leader,
-            sources,
+            context,
             throttle,
             inbox,
             connection: None,
@@ -156,7 +156,7 @@ impl ReplicaFetcher {
     /// Waits for the backoff time, or for a command.
     async fn back_off(&self) {
         tokio::select! {
-            () = self.sources.clock().wait(self.backoff()) => {}
+            () = self.context.clock().wait(self.backoff()) => {}
             () = self.inbox.wake.notified() => {}
         }
     }
@@ -184,7 +184,7 @@ impl ReplicaFetcher {
     }
 
     fn wake_delayed(&mut self) {
-        let now = self.sources.clock().elapsed();
+        let now = self.context.clock().elapsed();
         let due: Vec<Key> = self.delayed.iter().filter(|(_, at)| **at <= now).map(|(key, _)| *key).collect();
         for key in due {
             self.delayed.remove(&key);
@@ -194,7 +194,7 @@ impl ReplicaFetcher {
 
     /// Waits until a partition can be fetched.
     async fn wait_for_work(&self) {
-        let clock = self.sources.clock();
+        let clock = self.context.clock();
         let next =
             self.delayed.values().min().copied().unwrap_or(clock.elapsed() + Duration::from_secs(3600));
         tokio::select! {
@@ -204,7 +204,7 @@ impl ReplicaFetcher {
     }
 
     fn backoff(&self) -> Duration {
-        let ms = self.sources.config().replication.fetch_backoff_ms;
+        let ms = self.context.config().replication.fetch_backoff_ms;
         duration_of_ms(ms)
     }
 
@@ -213,7 +213,7 @@ impl ReplicaFetcher {
     }
 
     fn delay_for(&mut self, key: Key, pause: Duration) {
-        let until = self.sources.clock().elapsed() + pause;
+        let until = self.context.clock().elapsed() + pause;
         self.session.forget(key);
         self.delayed.insert(key, until);
     }
@@ -230,7 +230,7 @@ impl ReplicaFetcher {
     async fn fetch_once(&mut self) -> Result<bool, ConnectionError> {
         let connection = self.connected().await?;
         self.store_log_starts().await;
-        let config = self.sources.config();
+        let config = self.context.config();
         let positions = |key: &Key| {
             self.partitions
                 .get(key)
@@ -241,7 +241,7 @@ impl ReplicaFetcher {
             self.session.reset();
             return Ok(false);
         }
-        let (node, epoch) = self.sources.identity();
+        let (node, epoch) = self.context.identity();
         let settings = &config.replication;
         request.replica_id = node.0;
         (request.replica_state.replica_id, request.replica_state.replica_epoch) = (node.0, epoch);
@@ -264,7 +264,7 @@ impl ReplicaFetcher {
             response = pending.answer() => response?,
             () = self.urgent() => {
                 // Drop the connection with the canceled fetch. The next one starts a new session.
-                self.may_cancel_at = self.sources.clock().elapsed() + CANCEL_INTERVAL;
+                self.may_cancel_at = self.context.clock().elapsed() + CANCEL_INTERVAL;
                 self.connection = None;
                 return Ok(true);
             }
@@ -293,8 +293,8 @@ impl ReplicaFetcher {
     /// The log start offset in a fetch must be durable, because the leader acknowledges DeleteRecords based on it.
     async fn store_log_starts(&mut self) {
         if std::mem::take(&mut self.has_unstored_starts) {
-            let sources = Arc::clone(&self.sources);
-            if let Err(error) = spawn_blocking(move || sources.store_log_starts()).await {
+            let context = Arc::clone(&self.context);
+            if let Err(error) = spawn_blocking(move || context.store_log_starts()).await {
                 error!("cannot write the log start offsets: {error}");
             }
         }
@@ -303,7 +303,7 @@ impl ReplicaFetcher {
     /// Resolves when the fetch in flight should be canceled for an urgent partition.
     async fn urgent(&self) {
         self.inbox.urgent().await;
-        self.sources.clock().wait_until(self.may_cancel_at).await;
+        self.context.clock().wait_until(self.may_cancel_at).await;
     }
 
     async fn connected(&mut self) -> Result<Connection, ConnectionError> {
@@ -312,11 +312,11 @@ impl ReplicaFetcher {
         }
         self.session.reset();
         let options = ConnectionOptions {
-            client_id: format!("broker-{}-fetcher", self.sources.identity().0).into(),
-            clock: Arc::clone(self.sources.clock()),
-            ..self.sources.calls()
+            client_id: format!("broker-{}-fetcher", self.context.identity().0).into(),
+            clock: Arc::clone(self.context.clock()),
+            ..self.context.connection_options()
         };
-        let Some(address) = self.sources.address(self.leader) else {
+        let Some(address) = self.context.address(self.leader) else {
             return Err(ConnectionError::Disconnected {
                 peer: format!("broker {}", self.leader).into(),
                 why: "the metadata has no address for it".into(),
@@ -331,7 +331,7 @@ impl ReplicaFetcher {
         &mut self,
         connection: &Connection,
         key: Key,
-        requested: &Position,
+        requested: &FetchPosition,
         data: PartitionData,
     ) {
         let Some(partition) = self.partitions.get(&key).cloned() else { return };
@@ -357,7 +357,7 @@ impl ReplicaFetcher {
             Ok(false) => self.delay(key),
             Err(error) => {
                 warn!(partition = %partition.id(), leader = %self.leader, "cannot append the fetched records: {error}");
-                self.sources.note_failure(&partition, &error);
+                self.context.note_failure(&partition, &error);
                 self.delay(key);
             }
         }
@@ -367,10 +367,10 @@ impl ReplicaFetcher {
         &mut self,
         partition: &Arc<Partition>,
         key: Key,
-        requested: &Position,
+        requested: &FetchPosition,
         data: PartitionData,
     ) -> Result<bool, PartitionError> {
-        let now_ms = self.sources.clock().now_ms();
+        let now_ms = self.context.clock().now_ms();
         if data.diverging_epoch.end_offset >= 0 {
             let leaders = EpochEnd {
                 epoch: LeaderEpoch(data.diverging_epoch.epoch),
@@ -386,7 +386,7 @@ impl ReplicaFetcher {
             Some(Records::Inline(bytes)) => bytes.clone(),
             _ => bytes::Bytes::new(),
         };
-        let sent = Sent {
+        let sent = FetchedData {
             bytes: &bytes,
             high_watermark: Offset(data.high_watermark),
             log_start_offset: Offset(data.log_start_offset),
@@ -397,7 +397,7 @@ impl ReplicaFetcher {
             self.session.touch(key);
         }
         let taken = partition.append_fetched(requested, &sent, now_ms)?;
-        if let Taken::Done { must_flush: true, .. } = taken {
+        if let FollowerAppend::Done { must_flush: true, .. } = taken {
             let flushed = Arc::clone(partition);
             // Flush first, because the next fetch tells the leader that this replica has the records.
             match spawn_blocking(move || flushed.flush()).await {
@@ -410,14 +410,14 @@ impl ReplicaFetcher {
 
     /// Records the bytes of a throttled replica, and returns whether it must wait before fetching more.
     fn should_throttle(&self, partition: &Partition, bytes: usize) -> bool {
-        let node = self.sources.identity().0;
+        let node = self.context.identity().0;
         let is_throttled = partition.config().follower_throttled.contains(partition.id().partition, node.0);
-        if !is_throttled || self.sources.is_in_sync(partition) {
+        if !is_throttled || self.context.is_in_sync(partition) {
             return false;
         }
-        let now_ms = self.sources.clock().elapsed_ms();
+        let now_ms = self.context.clock().elapsed_ms();
         self.throttle.record(now_ms, bytes);
-        self.throttle.is_exceeded(now_ms, self.sources.config().replication.follower_throttled_rate)
+        self.throttle.is_exceeded(now_ms, self.context.config().replication.follower_throttled_rate)
     }
 
     /// Handles OFFSET_OUT_OF_RANGE: queries the leader's log start and end offsets, and continues within them.
@@ -425,7 +425,7 @@ impl ReplicaFetcher {
         &self,
         connection: &Connection,
         partition: &Arc<Partition>,
-        requested: &Position,
+        requested: &FetchPosition,
     ) -> Result<bool, PartitionError> {
         let (start, end) = (
             self.offset_at(connection, partition, requested, EARLIEST).await,
@@ -433,7 +433,7 @@ impl ReplicaFetcher {
         );
         let (Some(start), Some(end)) = (start, end) else { return Ok(false) };
         let offsets = LogOffsets { start, end, held: end, high_watermark: start };
-        let resumed = partition.resume_within(requested, &offsets, self.sources.clock().now_ms())?;
+        let resumed = partition.resume_within(requested, &offsets, self.context.clock().now_ms())?;
         if let Some(resumed) = resumed {
             warn!(
                 partition = %partition.id(),
@@ -443,19 +443,19 @@ impl ReplicaFetcher {
             );
         }
         // If the offset is in range after all, back off and retry.
-        Ok(resumed.is_some_and(|resumed| resumed != Resume::GoOn))
+        Ok(resumed.is_some_and(|resumed| resumed != Resume::Continue))
     }
 
     async fn offset_at(
         &self,
         connection: &Connection,
         partition: &Partition,
-        requested: &Position,
+        requested: &FetchPosition,
         timestamp: i64,
     ) -> Option<Offset> {
         let id = partition.id();
         let request = ListOffsetsRequest {
-            replica_id: self.sources.identity().0.0,
+            replica_id: self.context.identity().0.0,
             topics: vec![ListOffsetsTopic {
                 name: id.topic.as_str().into(),
                 partitions: vec![ListOffsetsPartition {

@@ -16,10 +16,10 @@ use super::partition::{Partition, PartitionError};
 use super::throttle::Throttle;
 
 /// What the fetchers need from their broker.
-pub trait Sources: Send + Sync + 'static {
+pub trait FetcherContext: Send + Sync + 'static {
     /// The inter-broker address of `broker`.
     fn address(&self, broker: BrokerId) -> Option<Address>;
-    fn calls(&self) -> ConnectionOptions {
+    fn connection_options(&self) -> ConnectionOptions {
         ConnectionOptions::default()
     }
     fn config(&self) -> Arc<BrokerConfig>;
@@ -35,7 +35,7 @@ pub trait Sources: Send + Sync + 'static {
 }
 
 pub struct Fetchers {
-    sources: Arc<dyn Sources>,
+    context: Arc<dyn FetcherContext>,
     throttle: Arc<Throttle>,
     inner: Mutex<Inner>,
 }
@@ -54,14 +54,14 @@ struct Worker {
 
 impl Fetchers {
     #[must_use]
-    pub fn new(sources: Arc<dyn Sources>) -> Self {
-        let throttle = Arc::new(Throttle::new(sources.config().quota_windows.replication));
-        Self { sources, throttle, inner: Mutex::default() }
+    pub fn new(context: Arc<dyn FetcherContext>) -> Self {
+        let throttle = Arc::new(Throttle::new(context.config().quota_windows.replication));
+        Self { context, throttle, inner: Mutex::default() }
     }
 
     /// Starts, stops or moves the fetching of partitions whose role has changed. Requires a tokio runtime.
     pub fn follow(&self, changed: &[Arc<Partition>]) {
-        let fetchers = self.sources.config().replication.fetchers;
+        let fetchers = self.context.config().replication.fetchers;
         let mut inner = self.inner.lock();
         for partition in changed {
             let key = key_of(partition);
@@ -90,8 +90,8 @@ impl Inner {
     fn begin(&mut self, slot: (i32, usize), key: Key, partition: &Arc<Partition>, fetchers: &Fetchers) {
         let worker = self.workers.entry(slot).or_insert_with(|| {
             let inbox = Arc::new(Inbox::default());
-            let (sources, throttle) = (Arc::clone(&fetchers.sources), Arc::clone(&fetchers.throttle));
-            let fetcher = ReplicaFetcher::new(BrokerId(slot.0), sources, throttle, Arc::clone(&inbox));
+            let (context, throttle) = (Arc::clone(&fetchers.context), Arc::clone(&fetchers.throttle));
+            let fetcher = ReplicaFetcher::new(BrokerId(slot.0), context, throttle, Arc::clone(&inbox));
             Worker { inbox, task: task::spawn(fetcher.run()), partitions: 0 }
         });
         worker.partitions += 1;
@@ -134,24 +134,24 @@ mod tests {
     };
     use klamm_protocol::{ApiKey, ErrorCode, Records};
     use klamm_record::{BatchBuilder, Compression};
-    use klamm_storage::{Log, LogHome, LogOptions, RealDisk};
-    use klamm_test_support::mock_broker::{Asked, Reply, listen};
+    use klamm_storage::{Log, LogDirContext, LogOptions, RealDisk};
+    use klamm_test_support::mock_broker::{MockRequest, MockResponse, listen};
     use klamm_types::{Offset, SystemClock, TopicPartition, Uuid};
 
     use super::super::fetcher::EARLIEST;
     use super::*;
-    use crate::surroundings::Surroundings;
+    use crate::context::ReplicaContext;
     use crate::{Acks, Isolation, ReadSpec, ReplicaFetch};
 
     const TOPIC: Uuid = Uuid([5; 16]);
 
     fn replica(node: i32, folder: &Path) -> Arc<Partition> {
         let id = TopicPartition::from_dir_name("t-0").unwrap();
-        let home = LogHome::new(RealDisk::new());
+        let home = LogDirContext::new(RealDisk::new());
         let folder = folder.join(node.to_string());
         std::fs::create_dir(&folder).unwrap();
         let log = Log::create(&home, &folder.join("t-0"), id.clone(), None, LogOptions::default(), 0);
-        let around = Arc::new(Surroundings::new(BrokerId(node), SystemClock::new()));
+        let around = Arc::new(ReplicaContext::new(BrokerId(node), SystemClock::new()));
         Partition::new(id, TOPIC, around, Arc::new(TopicConfig::default()), log.unwrap())
     }
 
@@ -169,9 +169,9 @@ mod tests {
     }
 
     /// Responds as a leader, without sessions and without waiting.
-    fn lead(partition: &Partition, mut asked: Asked) -> Reply {
+    fn lead(partition: &Partition, mut asked: MockRequest) -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Fetch => {
                 let request: FetchRequest = asked.read();
                 let answers = request.topics.iter().flat_map(|topic| &topic.partitions).map(|wanted| {
@@ -202,7 +202,7 @@ mod tests {
             _ => {
                 let request: ListOffsetsRequest = asked.read();
                 let timestamp = request.topics[0].partitions[0].timestamp;
-                let offset = partition.with_log_anyway(|log| match timestamp {
+                let offset = partition.with_log_unchecked(|log| match timestamp {
                     EARLIEST => log.log_start_offset(),
                     _ => log.log_end_offset(),
                 });
@@ -246,7 +246,7 @@ mod tests {
         clock: Arc<dyn Clock>,
     }
 
-    impl Sources for Node2 {
+    impl FetcherContext for Node2 {
         fn address(&self, _: BrokerId) -> Option<Address> {
             Some(Address::Unix(self.socket.clone()))
         }
@@ -274,7 +274,7 @@ mod tests {
 
     async fn until(partition: &Partition, is_so: impl Fn(&mut Log) -> bool) {
         let clock = SystemClock::new();
-        while !partition.with_log_anyway(&is_so) {
+        while !partition.with_log_unchecked(&is_so) {
             assert!(clock.elapsed() < Duration::from_secs(60), "it does not come");
             clock.wait(Duration::from_millis(1)).await;
         }
@@ -286,9 +286,9 @@ mod tests {
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
         // The records that the follower wrote as leader diverge from the new leader's.
-        follower.assume(&registration(2, 1));
+        follower.become_leader_or_follower(&registration(2, 1));
         append(&follower, &["mine", "mine as well"]);
-        leader.assume(&registration(1, 2));
+        leader.become_leader_or_follower(&registration(1, 2));
         append(&leader, &["one", "two", "three"]);
         listen(&socket, {
             let leader = Arc::clone(&leader);
@@ -299,7 +299,7 @@ mod tests {
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));
-        follower.assume(&registration(1, 2));
+        follower.become_leader_or_follower(&registration(1, 2));
         fetchers.follow(&[Arc::clone(&follower)]);
         until(&leader, |log| log.high_watermark() == Offset(3)).await;
         until(&follower, |log| log.high_watermark() == Offset(3)).await;
@@ -309,14 +309,14 @@ mod tests {
         leader.delete_records_before(Some(Offset(3))).unwrap();
         until(&follower, |log| log.log_start_offset() == Offset(3)).await;
         let bytes = |partition: &Partition| {
-            partition.with_log_anyway(|log| {
+            partition.with_log_unchecked(|log| {
                 let read = log.read(Offset(3), log.log_end_offset(), 1 << 20, true).unwrap();
                 read.region.read().unwrap()
             })
         };
         assert_eq!(bytes(&leader), bytes(&follower));
         // It is no longer a follower, so nothing is fetched.
-        follower.assume(&registration(2, 3));
+        follower.become_leader_or_follower(&registration(2, 3));
         fetchers.follow(&[Arc::clone(&follower)]);
         assert!(fetchers.inner.lock().workers.is_empty());
         fetchers.close().await;
@@ -328,10 +328,10 @@ mod tests {
         let socket = folder.path().join("leader");
         let (leader, follower) = (replica(1, folder.path()), replica(2, folder.path()));
         let alone = PartitionRegistration { replicas: vec![1], isr: vec![1], ..registration(1, 1) };
-        leader.assume(&alone);
+        leader.become_leader_or_follower(&alone);
         append(&leader, &["one", "two", "three"]);
         leader.delete_records_before(Some(Offset(2))).unwrap();
-        leader.assume(&registration(1, 2));
+        leader.become_leader_or_follower(&registration(1, 2));
         listen(&socket, {
             let leader = Arc::clone(&leader);
             move |asked| lead(&leader, asked)
@@ -340,7 +340,7 @@ mod tests {
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));
-        follower.assume(&registration(1, 2));
+        follower.become_leader_or_follower(&registration(1, 2));
         fetchers.follow(&[Arc::clone(&follower)]);
         until(&follower, |log| log.log_start_offset() == Offset(2) && log.log_end_offset() == Offset(3))
             .await;
@@ -357,7 +357,7 @@ mod tests {
             move |asked| match asked.key() {
                 ApiKey::Fetch if asked.connection == 0 => {
                     sender.send(()).unwrap();
-                    Reply::Nothing
+                    MockResponse::Nothing
                 }
                 _ => lead(&leader, asked),
             }
@@ -368,12 +368,12 @@ mod tests {
         let (config, _) = BrokerConfig::load(layers).unwrap();
         let fetchers =
             Fetchers::new(Arc::new(Node2 { socket, config: Arc::new(config), clock: SystemClock::new() }));
-        leader.assume(&registration(1, 2));
-        follower.assume(&registration(1, 2));
+        leader.become_leader_or_follower(&registration(1, 2));
+        follower.become_leader_or_follower(&registration(1, 2));
         fetchers.follow(&[Arc::clone(&follower)]);
         arrived.recv().await.unwrap();
-        leader.assume(&registration(1, 3));
-        follower.assume(&registration(1, 3));
+        leader.become_leader_or_follower(&registration(1, 3));
+        follower.become_leader_or_follower(&registration(1, 3));
         append(&leader, &["one"]);
         fetchers.follow(&[Arc::clone(&follower)]);
         until(&follower, |log| log.log_end_offset() == Offset(1)).await;

@@ -14,7 +14,7 @@ use super::role::{Following, PartitionState, Role};
 
 /// What a follower requests from its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Position {
+pub struct FetchPosition {
     pub leader: BrokerId,
     pub leader_epoch: LeaderEpoch,
     /// The follower's log end offset.
@@ -26,7 +26,7 @@ pub struct Position {
 
 /// One partition of a fetch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sent<'a> {
+pub struct FetchedData<'a> {
     /// The last batch may be partial.
     pub bytes: &'a [u8],
     pub high_watermark: Offset,
@@ -34,7 +34,7 @@ pub struct Sent<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Taken {
+pub enum FollowerAppend {
     Done {
         bytes: usize,
         /// The log must be flushed before the next fetch (`flush.messages`).
@@ -56,13 +56,13 @@ impl Partition {
 
     /// Returns `None` unless this broker follows a leader for this partition.
     #[must_use]
-    pub fn position(&self) -> Option<Position> {
+    pub fn position(&self) -> Option<FetchPosition> {
         let locked = self.lock();
         let Role::Follower(Following { leader, epoch }) = locked.role else { return None };
         if leader == BrokerId::NONE || self.check_online().is_err() {
             return None;
         }
-        Some(Position {
+        Some(FetchPosition {
             leader,
             leader_epoch: epoch,
             fetch_offset: locked.log.log_end_offset(),
@@ -77,13 +77,13 @@ impl Partition {
     /// A batch is corrupt or out of order. Earlier batches may have been appended.
     pub fn append_fetched(
         &self,
-        requested: &Position,
-        sent: &Sent<'_>,
+        requested: &FetchPosition,
+        sent: &FetchedData<'_>,
         now_ms: i64,
-    ) -> Result<Taken, PartitionError> {
+    ) -> Result<FollowerAppend, PartitionError> {
         let mut locked = self.lock();
         if !self.is_current(&locked, requested) || locked.log.log_end_offset() != requested.fetch_offset {
-            return Ok(Taken::Ignored);
+            return Ok(FollowerAppend::Ignored);
         }
         let log = &mut locked.log;
         let before = log.high_watermark();
@@ -99,13 +99,13 @@ impl Partition {
             self.notify_visible();
         }
         let (bytes, must_flush) = appended?;
-        Ok(Taken::Done { bytes, must_flush })
+        Ok(FollowerAppend::Done { bytes, must_flush })
     }
 
     /// Truncates the log according to the diverging epoch from the leader, and returns the new log end offset.
     pub fn truncate_diverging(
         &self,
-        requested: &Position,
+        requested: &FetchPosition,
         leaders: EpochEnd,
         now_ms: i64,
     ) -> Result<Option<Offset>, PartitionError> {
@@ -122,7 +122,7 @@ impl Partition {
     /// Handles OFFSET_OUT_OF_RANGE, given the leader's offsets.
     pub fn resume_within(
         &self,
-        requested: &Position,
+        requested: &FetchPosition,
         offsets: &LogOffsets,
         now_ms: i64,
     ) -> Result<Option<Resume>, PartitionError> {
@@ -134,12 +134,12 @@ impl Partition {
         match resume {
             Resume::TruncateTo(end) => drop(locked.log.truncate_to(end, now_ms)?),
             Resume::StartAt(start) => locked.log.truncate_fully_and_start_at(start, now_ms)?,
-            Resume::GoOn => {}
+            Resume::Continue => {}
         }
         Ok(Some(resume))
     }
 
-    fn is_current(&self, locked: &PartitionState, requested: &Position) -> bool {
+    fn is_current(&self, locked: &PartitionState, requested: &FetchPosition) -> bool {
         let Role::Follower(following) = locked.role else { return false };
         following.epoch == requested.leader_epoch
             && following.leader == requested.leader

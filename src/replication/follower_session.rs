@@ -8,7 +8,7 @@ use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
-use super::follower::Position;
+use super::follower::FetchPosition;
 use super::partition::Partition;
 
 /// From this version on, topics are identified by id.
@@ -38,7 +38,7 @@ pub fn key_of(partition: &Partition) -> Key {
 #[derive(Debug)]
 pub enum SessionResponse {
     /// Each partition in the response, with its last requested position.
-    Partitions(Vec<(Key, Position, PartitionData)>),
+    Partitions(Vec<(Key, FetchPosition, PartitionData)>),
     /// The leader does not know the session, so the next request is a full fetch.
     SessionEnded,
     /// A top-level error.
@@ -51,7 +51,7 @@ pub struct Session {
     /// 0 requests a new session.
     epoch: i32,
     /// The position that the leader has for each partition of the session.
-    sent_positions: HashMap<Key, (Position, TopicPartition)>,
+    sent_positions: HashMap<Key, (FetchPosition, TopicPartition)>,
     /// New or changed partitions for the next request.
     moved: BTreeSet<Key>,
     /// Partitions to remove with the next request.
@@ -89,7 +89,7 @@ impl Session {
     pub fn request(
         &mut self,
         leader: BrokerId,
-        position: impl Fn(&Key) -> Option<(Position, TopicPartition)>,
+        position: impl Fn(&Key) -> Option<(FetchPosition, TopicPartition)>,
     ) -> FetchRequest {
         let mut topics: BTreeMap<Uuid, FetchTopic> = BTreeMap::new();
         for key in std::mem::take(&mut self.moved) {
@@ -178,7 +178,7 @@ impl Session {
     }
 }
 
-fn fetch_partition(partition: i32, at: &Position) -> FetchPartition {
+fn fetch_partition(partition: i32, at: &FetchPosition) -> FetchPartition {
     FetchPartition {
         partition,
         current_leader_epoch: at.leader_epoch.0,
@@ -202,8 +202,8 @@ mod tests {
         Key { topic_id: Uuid([7; 16]), partition }
     }
 
-    fn at(key: &Key, offset: i64) -> Option<(Position, TopicPartition)> {
-        let position = Position {
+    fn at(key: &Key, offset: i64) -> Option<(FetchPosition, TopicPartition)> {
+        let position = FetchPosition {
             leader: LEADER,
             leader_epoch: LeaderEpoch(1),
             fetch_offset: Offset(offset),

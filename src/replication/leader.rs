@@ -27,7 +27,7 @@ pub struct LogOffsets {
 
 /// A broker's registration in the metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Standing {
+pub struct BrokerStatus {
     /// Increases with each restart.
     pub epoch: i64,
     /// Neither fenced nor in controlled shutdown.
@@ -35,7 +35,7 @@ pub struct Standing {
 }
 
 /// Looks up a broker; `None` if it is not registered.
-pub type BrokerStates<'a> = &'a dyn Fn(i32) -> Option<Standing>;
+pub type BrokerStatuses<'a> = &'a dyn Fn(i32) -> Option<BrokerStatus>;
 
 /// What a fetch request reports about the follower.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,13 +51,13 @@ pub struct ReplicaFetch {
 
 /// The time and the settings for an ISR decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Terms {
+pub struct IsrParams {
     /// From a monotonic clock.
     pub now_ms: i64,
     /// `replica.lag.time.max.ms`
     pub lag_max_ms: i64,
     /// `min.insync.replicas`
-    pub insync_min: usize,
+    pub min_isr: usize,
 }
 
 /// Why a follower's fetch is rejected.
@@ -71,7 +71,7 @@ pub enum FollowerFetchError {
 
 /// An ISR change for an AlterPartition request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Proposal {
+pub struct IsrProposal {
     pub leader_epoch: LeaderEpoch,
     /// The partition epoch that the proposal is based on.
     pub partition_epoch: i32,
@@ -81,7 +81,7 @@ pub struct Proposal {
 
 /// The ISR in a successful AlterPartition response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Granted {
+pub struct CommittedIsr {
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: i32,
     pub isr: Vec<i32>,
@@ -89,12 +89,12 @@ pub struct Granted {
 
 /// What to do after an AlterPartition response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum After {
-    Settled,
+pub enum AlterPartitionOutcome {
+    Done,
     /// Send the proposal again.
-    Again,
+    Retry,
     /// Keep the proposal pending until a metadata update resolves it.
-    Awaited,
+    AwaitMetadata,
 }
 
 #[derive(Debug, Clone)]
@@ -126,16 +126,16 @@ impl FollowerState {
         }
     }
 
-    fn is_caught_up(&self, leader_end: Offset, isr_params: &Terms) -> bool {
+    fn is_caught_up(&self, leader_end: Offset, isr_params: &IsrParams) -> bool {
         let is_recent = |at: i64| isr_params.now_ms.saturating_sub(at) <= isr_params.lag_max_ms;
         self.end == leader_end || self.caught_up_ms.is_some_and(is_recent)
     }
 
     /// Whether it may join the ISR: its broker is active, and has the epoch that it fetched with (KIP-903).
-    fn is_eligible(&self, broker_states: BrokerStates<'_>) -> bool {
-        let Some(broker_state) = broker_states(self.id) else { return false };
-        let is_same = self.broker_epoch.is_some_and(|epoch| epoch == -1 || epoch == broker_state.epoch);
-        broker_state.is_active && is_same
+    fn is_eligible(&self, broker_statuses: BrokerStatuses<'_>) -> bool {
+        let Some(broker_status) = broker_statuses(self.id) else { return false };
+        let is_same = self.broker_epoch.is_some_and(|epoch| epoch == -1 || epoch == broker_status.epoch);
+        broker_status.is_active && is_same
     }
 }
 
@@ -226,36 +226,36 @@ impl Leader {
     }
 
     /// `min.insync.replicas`, capped at the replication factor.
-    fn insync_min(&self, isr_params: &Terms) -> usize {
-        isr_params.insync_min.min(self.followers.len() + 1)
+    fn min_isr(&self, isr_params: &IsrParams) -> usize {
+        isr_params.min_isr.min(self.followers.len() + 1)
     }
 
     /// Whether acks=all must be rejected with NOT_ENOUGH_REPLICAS.
     #[must_use]
-    pub fn is_under_min_isr(&self, isr_params: &Terms) -> bool {
-        self.isr.len() < self.insync_min(isr_params)
+    pub fn is_under_min_isr(&self, isr_params: &IsrParams) -> bool {
+        self.isr.len() < self.min_isr(isr_params)
     }
 
     /// Whether the maximal ISR is large enough to acknowledge committed records.
     #[must_use]
-    pub fn may_acknowledge(&self, isr_params: &Terms) -> bool {
+    pub fn may_acknowledge(&self, isr_params: &IsrParams) -> bool {
         let joining =
             self.pending.iter().flat_map(|pending| &pending.isr).filter(|id| !self.isr.contains(id)).count();
-        self.isr.len() + joining >= self.insync_min(isr_params)
+        self.isr.len() + joining >= self.min_isr(isr_params)
     }
 
     /// Records that a follower has everything below its fetch offset. A rejected fetch changes nothing.
-    pub fn note_fetch(
+    pub fn update_follower_fetch_state(
         &mut self,
         fetch: &ReplicaFetch,
         offsets: &LogOffsets,
         now_ms: i64,
-        broker_states: BrokerStates<'_>,
+        broker_statuses: BrokerStatuses<'_>,
     ) -> Result<(), FollowerFetchError> {
         let follower = self.followers.iter_mut().find(|follower| follower.id == fetch.replica);
         let follower = follower.ok_or(FollowerFetchError::NoReplica)?;
         if fetch.broker_epoch != -1
-            && broker_states(follower.id).is_some_and(|it| it.epoch > fetch.broker_epoch)
+            && broker_statuses(follower.id).is_some_and(|it| it.epoch > fetch.broker_epoch)
         {
             return Err(FollowerFetchError::StaleBrokerEpoch);
         }
@@ -280,8 +280,8 @@ impl Leader {
     pub fn high_watermark(
         &self,
         offsets: &LogOffsets,
-        isr_params: &Terms,
-        broker_states: BrokerStates<'_>,
+        isr_params: &IsrParams,
+        broker_statuses: BrokerStatuses<'_>,
     ) -> Offset {
         if self.is_under_min_isr(isr_params) {
             return offsets.high_watermark;
@@ -291,7 +291,7 @@ impl Leader {
             // Also wait for a caught-up replica that is about to join the ISR. Otherwise it might never reach the high
             // watermark.
             let is_awaited = self.is_in_maximal_isr(follower.id)
-                || (follower.is_caught_up(offsets.end, isr_params) && follower.is_eligible(broker_states));
+                || (follower.is_caught_up(offsets.end, isr_params) && follower.is_eligible(broker_statuses));
             if is_awaited {
                 lowest = lowest.min(follower.end);
             }
@@ -305,8 +305,8 @@ impl Leader {
 
     /// The lowest log start offset of all live replicas, for DeleteRecords; `None` if one has not reported it.
     #[must_use]
-    pub fn low_watermark(&self, offsets: &LogOffsets, broker_states: BrokerStates<'_>) -> Option<Offset> {
-        let alive = self.followers.iter().filter(|it| broker_states(it.id).is_some_and(|it| it.is_active));
+    pub fn low_watermark(&self, offsets: &LogOffsets, broker_statuses: BrokerStatuses<'_>) -> Option<Offset> {
+        let alive = self.followers.iter().filter(|it| broker_statuses(it.id).is_some_and(|it| it.is_active));
         let lowest = alive.fold(offsets.start, |lowest, follower| lowest.min(follower.start));
         (lowest.0 >= 0).then_some(lowest)
     }
@@ -326,11 +326,11 @@ impl Leader {
 
     /// Proposes to expand the ISR by a follower that has caught up, unless a proposal is pending. Returns whether it
     /// did.
-    pub fn propose_expansion(
+    pub fn maybe_expand_isr(
         &mut self,
         replica: i32,
         offsets: &LogOffsets,
-        broker_states: BrokerStates<'_>,
+        broker_statuses: BrokerStatuses<'_>,
     ) -> bool {
         if self.pending.is_some() || self.isr.contains(&replica) {
             return false;
@@ -339,7 +339,7 @@ impl Leader {
             return false;
         };
         let has_all = follower.end >= offsets.high_watermark && follower.end >= self.epoch_start;
-        if !has_all || !follower.is_eligible(broker_states) {
+        if !has_all || !follower.is_eligible(broker_statuses) {
             return false;
         }
         let added_replica = Some((replica, follower.broker_epoch));
@@ -350,7 +350,7 @@ impl Leader {
 
     /// Proposes to shrink the ISR by the replicas that have lagged for more than `replica.lag.time.max.ms`. Returns
     /// whether it did.
-    pub fn propose_shrink(&mut self, offsets: &LogOffsets, isr_params: &Terms) -> bool {
+    pub fn maybe_shrink_isr(&mut self, offsets: &LogOffsets, isr_params: &IsrParams) -> bool {
         if self.pending.is_some() {
             return false;
         }
@@ -368,17 +368,17 @@ impl Leader {
 
     /// The pending ISR change, if any.
     #[must_use]
-    pub fn proposal(&self, broker_states: BrokerStates<'_>) -> Option<Proposal> {
+    pub fn proposal(&self, broker_statuses: BrokerStatuses<'_>) -> Option<IsrProposal> {
         let pending = self.pending.as_ref()?;
         let epoch_of = |id: i32| {
             if id == self.node {
-                return broker_states(id).map_or(-1, |broker_state| broker_state.epoch);
+                return broker_statuses(id).map_or(-1, |broker_status| broker_status.epoch);
             }
             let fetched = || self.followers.iter().find(|follower| follower.id == id)?.broker_epoch;
             let added_replica = pending.added_replica.filter(|(added_replica, _)| *added_replica == id);
             added_replica.map_or_else(fetched, |(_, broker_epoch)| broker_epoch).unwrap_or(-1)
         };
-        Some(Proposal {
+        Some(IsrProposal {
             leader_epoch: self.epoch,
             partition_epoch: self.partition_epoch,
             isr: pending.isr.iter().map(|id| (*id, epoch_of(*id))).collect(),
@@ -386,26 +386,26 @@ impl Leader {
     }
 
     /// Applies the committed ISR. A response to an older proposal is ignored.
-    pub fn granted(&mut self, granted: Granted) -> After {
+    pub fn on_isr_committed(&mut self, granted: CommittedIsr) -> AlterPartitionOutcome {
         if granted.leader_epoch != self.epoch || granted.partition_epoch < self.partition_epoch {
-            return After::Awaited;
+            return AlterPartitionOutcome::AwaitMetadata;
         }
         self.partition_epoch = granted.partition_epoch;
         self.isr = granted.isr;
         self.pending = None;
-        After::Settled
+        AlterPartitionOutcome::Done
     }
 
     /// Handles the rejection of a proposal based on `partition_epoch`.
-    pub fn refused(&mut self, partition_epoch: i32, code: ErrorCode) -> After {
+    pub fn on_isr_rejected(&mut self, partition_epoch: i32, code: ErrorCode) -> AlterPartitionOutcome {
         if partition_epoch != self.partition_epoch || self.pending.is_none() {
-            return After::Settled;
+            return AlterPartitionOutcome::Done;
         }
         match code {
             // The controller has newer information about a broker. The next fetch may propose again.
             ErrorCode::IneligibleReplica | ErrorCode::OperationNotAttempted => {
                 self.pending = None;
-                After::Settled
+                AlterPartitionOutcome::Done
             }
             // The partition state has changed. Until the metadata update arrives, keep waiting for the maximal ISR.
             ErrorCode::FencedLeaderEpoch
@@ -413,8 +413,8 @@ impl Leader {
             | ErrorCode::NewLeaderElected
             | ErrorCode::InvalidRequest
             | ErrorCode::UnknownTopicOrPartition
-            | ErrorCode::UnknownTopicId => After::Awaited,
-            _ => After::Again,
+            | ErrorCode::UnknownTopicId => AlterPartitionOutcome::AwaitMetadata,
+            _ => AlterPartitionOutcome::Retry,
         }
     }
 }
@@ -423,7 +423,7 @@ impl Leader {
 mod tests {
     use super::*;
 
-    const TERMS: Terms = Terms { now_ms: 0, lag_max_ms: 10_000, insync_min: 2 };
+    const TERMS: IsrParams = IsrParams { now_ms: 0, lag_max_ms: 10_000, min_isr: 2 };
 
     fn registration(isr: &[i32], partition_epoch: i32) -> PartitionRegistration {
         PartitionRegistration {
@@ -447,12 +447,12 @@ mod tests {
     }
 
     /// Each broker's epoch is 100 plus its id.
-    fn alive(id: i32) -> Option<Standing> {
-        Some(Standing { epoch: 100 + i64::from(id), is_active: true })
+    fn alive(id: i32) -> Option<BrokerStatus> {
+        Some(BrokerStatus { epoch: 100 + i64::from(id), is_active: true })
     }
 
-    fn isr_params(now_ms: i64) -> Terms {
-        Terms { now_ms, ..TERMS }
+    fn isr_params(now_ms: i64) -> IsrParams {
+        IsrParams { now_ms, ..TERMS }
     }
 
     #[test]
@@ -460,13 +460,16 @@ mod tests {
         let mut leader = Leader::new(1, &registration(&[1, 2, 3], 0), Offset(5), 0);
         let at = offsets(9, 5);
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(5), "nobody has said anything yet");
-        leader.note_fetch(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
+        leader.update_follower_fetch_state(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(5));
-        leader.note_fetch(&fetch(3, 103, 7), &at, 0, &alive).unwrap();
+        leader.update_follower_fetch_state(&fetch(3, 103, 7), &at, 0, &alive).unwrap();
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(7));
         let unflushed = LogOffsets { held: Offset(6), ..at };
         assert_eq!(leader.high_watermark(&unflushed, &TERMS, &alive), Offset(6));
-        assert_eq!(leader.note_fetch(&fetch(4, 104, 9), &at, 0, &alive), Err(FollowerFetchError::NoReplica));
+        assert_eq!(
+            leader.update_follower_fetch_state(&fetch(4, 104, 9), &at, 0, &alive),
+            Err(FollowerFetchError::NoReplica)
+        );
     }
 
     #[test]
@@ -475,10 +478,10 @@ mod tests {
         let at = offsets(9, 5);
         assert!(leader.is_under_min_isr(&TERMS) && !leader.may_acknowledge(&TERMS));
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(5));
-        let alone = Terms { insync_min: 1, ..isr_params(60_000) };
+        let alone = IsrParams { min_isr: 1, ..isr_params(60_000) };
         assert_eq!(leader.high_watermark(&at, &alone, &alive), Offset(9));
-        leader.note_fetch(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
-        assert!(leader.propose_expansion(2, &at, &alive) && leader.may_acknowledge(&TERMS));
+        leader.update_follower_fetch_state(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
+        assert!(leader.maybe_expand_isr(2, &at, &alive) && leader.may_acknowledge(&TERMS));
         assert_eq!(
             leader.high_watermark(&at, &TERMS, &alive),
             Offset(5),
@@ -498,22 +501,22 @@ mod tests {
     fn the_isr_expands_when_a_replica_catches_up_and_shrinks_when_it_lags() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
-        leader.note_fetch(&fetch(3, 103, 4), &at, 0, &alive).unwrap();
-        assert!(!leader.propose_expansion(3, &at, &alive), "below the start of the epoch");
-        leader.note_fetch(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
-        assert!(leader.propose_expansion(3, &at, &alive));
-        assert!(!leader.propose_shrink(&at, &isr_params(99_000)), "one thing at a time");
+        leader.update_follower_fetch_state(&fetch(3, 103, 4), &at, 0, &alive).unwrap();
+        assert!(!leader.maybe_expand_isr(3, &at, &alive), "below the start of the epoch");
+        leader.update_follower_fetch_state(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
+        assert!(leader.maybe_expand_isr(3, &at, &alive));
+        assert!(!leader.maybe_shrink_isr(&at, &isr_params(99_000)), "one thing at a time");
         let proposal = leader.proposal(&alive).unwrap();
         assert_eq!(proposal.isr, [(1, 101), (2, -1), (3, 103)]);
-        leader.note_fetch(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
+        leader.update_follower_fetch_state(&fetch(2, 102, 9), &at, 0, &alive).unwrap();
         assert_eq!(leader.high_watermark(&at, &TERMS, &alive), Offset(6), "it is waited for already");
-        let granted = Granted { leader_epoch: LeaderEpoch(4), partition_epoch: 1, isr: vec![1, 2, 3] };
-        assert_eq!(leader.granted(granted), After::Settled);
-        leader.note_fetch(&fetch(2, 102, 9), &at, 11_000, &alive).unwrap();
-        assert!(leader.propose_shrink(&at, &isr_params(11_001)));
+        let granted = CommittedIsr { leader_epoch: LeaderEpoch(4), partition_epoch: 1, isr: vec![1, 2, 3] };
+        assert_eq!(leader.on_isr_committed(granted), AlterPartitionOutcome::Done);
+        leader.update_follower_fetch_state(&fetch(2, 102, 9), &at, 11_000, &alive).unwrap();
+        assert!(leader.maybe_shrink_isr(&at, &isr_params(11_001)));
         assert_eq!(leader.proposal(&alive).unwrap().isr, [(1, 101), (2, 102)]);
         assert_eq!(leader.high_watermark(&at, &isr_params(11_001), &alive), Offset(6), "until it is decided");
-        assert_eq!(leader.refused(1, ErrorCode::RequestTimedOut), After::Again);
+        assert_eq!(leader.on_isr_rejected(1, ErrorCode::RequestTimedOut), AlterPartitionOutcome::Retry);
         leader.follow(&registration(&[1, 2], 2), 11_001);
         assert_eq!(leader.proposal(&alive), None);
         assert_eq!(leader.high_watermark(&at, &isr_params(11_001), &alive), Offset(9));
@@ -524,30 +527,30 @@ mod tests {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(0), 0);
         for step in 0..10 {
             let at = offsets(step * 10 + 10, 0);
-            leader.note_fetch(&fetch(2, 102, step * 10), &at, step * 5_000, &alive).unwrap();
+            leader.update_follower_fetch_state(&fetch(2, 102, step * 10), &at, step * 5_000, &alive).unwrap();
         }
-        assert!(!leader.propose_shrink(&offsets(100, 0), &isr_params(45_000)));
+        assert!(!leader.maybe_shrink_isr(&offsets(100, 0), &isr_params(45_000)));
     }
 
     #[test]
     fn kafka_14139_a_stale_broker_epoch_is_rejected_and_cannot_join_the_isr() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
-        let refused = leader.note_fetch(&fetch(3, 99, 9), &at, 0, &alive);
+        let refused = leader.update_follower_fetch_state(&fetch(3, 99, 9), &at, 0, &alive);
         assert_eq!(refused, Err(FollowerFetchError::StaleBrokerEpoch));
         // The fetch arrived before the metadata about the restart.
-        leader.note_fetch(&fetch(3, 103, 9), &at, 0, &alive).unwrap();
-        let restarted = |id| Some(Standing { epoch: 200 + i64::from(id), is_active: true });
-        assert!(!leader.propose_expansion(3, &at, &restarted));
-        let fenced = |id| alive(id).map(|broker_state| Standing { is_active: false, ..broker_state });
-        assert!(!leader.propose_expansion(3, &at, &fenced));
-        assert!(leader.propose_expansion(3, &at, &alive));
+        leader.update_follower_fetch_state(&fetch(3, 103, 9), &at, 0, &alive).unwrap();
+        let restarted = |id| Some(BrokerStatus { epoch: 200 + i64::from(id), is_active: true });
+        assert!(!leader.maybe_expand_isr(3, &at, &restarted));
+        let fenced = |id| alive(id).map(|broker_status| BrokerStatus { is_active: false, ..broker_status });
+        assert!(!leader.maybe_expand_isr(3, &at, &fenced));
+        assert!(leader.maybe_expand_isr(3, &at, &alive));
         assert_eq!(
             leader.proposal(&restarted).unwrap().isr[2],
             (3, 103),
             "the controller is told who caught up"
         );
-        assert_eq!(leader.refused(0, ErrorCode::IneligibleReplica), After::Settled);
+        assert_eq!(leader.on_isr_rejected(0, ErrorCode::IneligibleReplica), AlterPartitionOutcome::Done);
         assert_eq!(leader.proposal(&alive), None);
     }
 
@@ -555,26 +558,26 @@ mod tests {
     fn kip_903_the_broker_epoch_that_caught_up_is_proposed_not_a_later_one() {
         let mut leader = Leader::new(1, &registration(&[1, 2], 0), Offset(5), 0);
         let at = offsets(9, 6);
-        leader.note_fetch(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
-        assert!(leader.propose_expansion(3, &at, &alive));
-        let started_again = |id: i32| Some(Standing { epoch: 200 + i64::from(id), is_active: true });
-        leader.note_fetch(&fetch(3, 203, 0), &at, 0, &started_again).unwrap();
+        leader.update_follower_fetch_state(&fetch(3, 103, 6), &at, 0, &alive).unwrap();
+        assert!(leader.maybe_expand_isr(3, &at, &alive));
+        let started_again = |id: i32| Some(BrokerStatus { epoch: 200 + i64::from(id), is_active: true });
+        leader.update_follower_fetch_state(&fetch(3, 203, 0), &at, 0, &started_again).unwrap();
         let proposal = leader.proposal(&started_again).unwrap();
         assert_eq!(proposal.isr.last(), Some(&(3, 103)), "which the controller refuses");
-        assert_eq!(leader.refused(0, ErrorCode::IneligibleReplica), After::Settled);
-        assert!(!leader.propose_expansion(3, &at, &started_again), "it has nothing yet");
+        assert_eq!(leader.on_isr_rejected(0, ErrorCode::IneligibleReplica), AlterPartitionOutcome::Done);
+        assert!(!leader.maybe_expand_isr(3, &at, &started_again), "it has nothing yet");
     }
 
     #[test]
     fn a_response_to_an_old_proposal_changes_nothing() {
         let mut leader = Leader::new(1, &registration(&[1, 2, 3], 7), Offset(5), 0);
-        let old = |leader_epoch, partition_epoch| Granted {
+        let old = |leader_epoch, partition_epoch| CommittedIsr {
             leader_epoch: LeaderEpoch(leader_epoch),
             partition_epoch,
             isr: vec![1],
         };
-        assert_eq!(leader.granted(old(3, 9)), After::Awaited);
-        assert_eq!(leader.granted(old(4, 6)), After::Awaited);
+        assert_eq!(leader.on_isr_committed(old(3, 9)), AlterPartitionOutcome::AwaitMetadata);
+        assert_eq!(leader.on_isr_committed(old(4, 6)), AlterPartitionOutcome::AwaitMetadata);
         assert_eq!(leader.isr(), [1, 2, 3]);
         leader.follow(&registration(&[1], 6), 0);
         assert_eq!(leader.isr(), [1, 2, 3]);

@@ -14,16 +14,16 @@ use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
 use klamm_protocol::Str;
 use klamm_storage::{
-    Log, LogDirectories, LogDirectory, LogOptions, LogPoint, PlannedLog, Recovered, StorageError,
+    Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog, Recovered, StorageError,
 };
 use klamm_types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use super::context::ReplicaContext;
 use super::partition::Partition;
 use super::recoveries::Recoveries;
-use super::surroundings::Surroundings;
 use super::topic::{Slot, Topic};
 use super::traffic::RemovedCounts;
 
@@ -35,7 +35,7 @@ struct Map {
 
 pub struct Partitions {
     node: BrokerId,
-    surroundings: Arc<Surroundings>,
+    context: Arc<ReplicaContext>,
     directories: Arc<LogDirectories>,
     clock: Arc<dyn Clock>,
     map: RwLock<Map>,
@@ -85,11 +85,11 @@ impl Partitions {
         };
         let planned = directories.plan_assigned(clock.now_ms(), assigned, &mut random::id)?;
         let (moving, planned): (Vec<_>, Vec<_>) = planned.into_iter().partition(PlannedLog::is_future);
-        let surroundings = Arc::new(Surroundings::new(node, Arc::clone(&clock)));
-        surroundings.follow(&image, &config);
+        let context = Arc::new(ReplicaContext::new(node, Arc::clone(&clock)));
+        context.follow(&image, &config);
         let partitions = Self {
             node,
-            surroundings,
+            context,
             directories,
             clock,
             map: RwLock::default(),
@@ -123,7 +123,7 @@ impl Partitions {
         let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(id.partition)) else {
             // If the current log is offline, the future log may be the only usable copy, so keep it.
             if !topic.is_some_and(|topic| topic.is_offline(id.partition)) {
-                match planned.put_away_as_stray(random::id()) {
+                match planned.rename_as_stray(random::id()) {
                     Ok(path) => {
                         warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
                     }
@@ -197,14 +197,14 @@ impl Partitions {
     /// All open partitions and the traffic counts of removed replicas, as one snapshot, so that no count is missed or
     /// doubled.
     #[must_use]
-    pub fn all_and_departed(&self) -> (Vec<Arc<Partition>>, RemovedCounts) {
+    pub fn all_and_removed(&self) -> (Vec<Arc<Partition>>, RemovedCounts) {
         let map = self.map.read();
         let all = map
             .by_name
             .values()
             .flat_map(|topic| topic.online_partitions().cloned().collect::<Vec<_>>())
             .collect();
-        (all, self.surroundings.removed_traffic().counts())
+        (all, self.context.removed_traffic().counts())
     }
 
     /// Whether any log needs `flush.ms` checks.
@@ -239,12 +239,12 @@ impl Partitions {
     }
 
     #[must_use]
-    pub fn surroundings(&self) -> &Arc<Surroundings> {
-        &self.surroundings
+    pub fn context(&self) -> &Arc<ReplicaContext> {
+        &self.context
     }
 
-    fn assume(&self, partition: &Arc<Partition>, registration: &PartitionRegistration) {
-        if partition.assume(registration) {
+    fn become_leader_or_follower(&self, partition: &Arc<Partition>, registration: &PartitionRegistration) {
+        if partition.become_leader_or_follower(registration) {
             self.changed.lock().push(Arc::clone(partition));
         }
     }
@@ -258,9 +258,9 @@ impl Partitions {
         settings: Arc<TopicConfig>,
         log: Log,
     ) -> Arc<Partition> {
-        let surroundings = Arc::clone(&self.surroundings);
-        let partition = Partition::new(id.clone(), topic.id, surroundings, settings, log);
-        self.assume(&partition, registration);
+        let context = Arc::clone(&self.context);
+        let partition = Partition::new(id.clone(), topic.id, context, settings, log);
+        self.become_leader_or_follower(&partition, registration);
         partition
     }
 
@@ -281,7 +281,7 @@ impl Partitions {
 
     /// Applies the differences from the previous image.
     pub fn apply(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
-        self.surroundings.follow(&image, &config);
+        self.context.follow(&image, &config);
         let Some(before) = self.last.lock().take() else { return self.finish(image, config) };
         for gone in before.image.topics().iter().filter(|topic| image.topic_by_id(topic.id).is_none()) {
             self.delete(gone);
@@ -307,7 +307,7 @@ impl Partitions {
     fn finish(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
         let end = image.end_offset();
         *self.last.lock() = Some(Applied { image, config });
-        self.surroundings.touch();
+        self.context.touch();
         self.applied.send_replace(end);
     }
 
@@ -334,21 +334,21 @@ impl Partitions {
     /// Closes all logs for a clean shutdown on `threads` threads, and returns their checkpoint entries. A log that
     /// fails to close leaves its directory unclean.
     #[must_use]
-    pub fn close(&self, threads: usize) -> Vec<LogPoint> {
+    pub fn close(&self, threads: usize) -> Vec<LogCheckpoint> {
         let points = Mutex::new(Vec::new());
         for_each_parallel(self.all(), threads, |partition| {
-            let point = partition.with_log_alone(|log| {
+            let point = partition.with_log_exclusive(|log| {
                 if let Err(error) = log.close_clean() {
                     error!(partition = %partition.id(), "cannot close the log: {error}");
                 }
-                log.point()
+                log.checkpoint()
             });
             points.lock().push(point);
             if let Some(mut future) = partition.cancel_move() {
                 if let Err(error) = future.close_clean() {
                     error!(partition = %partition.id(), "cannot close the future log in another log directory: {error}");
                 }
-                points.lock().push(future.point());
+                points.lock().push(future.checkpoint());
             }
         });
         points.into_inner()
@@ -356,13 +356,17 @@ impl Partitions {
 
     /// The current checkpoint entries of all logs.
     #[must_use]
-    pub fn points(&self) -> Vec<LogPoint> {
-        self.with_points(None, |points| points)
+    pub fn points(&self) -> Vec<LogCheckpoint> {
+        self.with_checkpoints(None, |points| points)
     }
 
     /// Calls `write` with the checkpoint entries of all logs except `but`. Calls are serialized, so that an older
     /// checkpoint cannot replace a newer one.
-    pub fn with_points<T>(&self, but: Option<&Partition>, write: impl FnOnce(Vec<LogPoint>) -> T) -> T {
+    pub fn with_checkpoints<T>(
+        &self,
+        but: Option<&Partition>,
+        write: impl FnOnce(Vec<LogCheckpoint>) -> T,
+    ) -> T {
         let _alone = self.checkpointing.lock();
         let mut points = Vec::new();
         let is_meant = |partition: &Arc<Partition>| {
@@ -370,7 +374,7 @@ impl Partitions {
                 && !but.is_some_and(|but| std::ptr::eq(but, Arc::as_ptr(partition)))
         };
         for partition in self.all().into_iter().filter(is_meant) {
-            points.push(partition.look(Log::point));
+            points.push(partition.peek_log(Log::checkpoint));
             points.extend(partition.future_checkpoint());
         }
         write(points)
@@ -434,7 +438,7 @@ impl Partitions {
                 planned.ignore();
                 return None;
             }
-            match planned.put_away_as_stray(random::id()) {
+            match planned.rename_as_stray(random::id()) {
                 Ok(path) => {
                     warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
                 }
@@ -508,7 +512,7 @@ impl Partitions {
             let slot = current.as_ref().and_then(|topic| topic.slot(index)).cloned();
             match slot {
                 Some(Slot::Online(partition)) => {
-                    self.assume(&partition, registration);
+                    self.become_leader_or_follower(&partition, registration);
                     Slot::Online(partition)
                 }
                 Some(Slot::Offline) => Slot::Offline,
@@ -529,7 +533,7 @@ impl Partitions {
         // These replicas were reassigned to other brokers.
         if !gone.is_empty() {
             gone.iter().for_each(|partition| self.discard(partition));
-            self.directories.sync_names();
+            self.directories.sync_entries();
         }
     }
 
@@ -579,7 +583,7 @@ impl Partitions {
     fn put_without(&self, topic: Topic, gone: &[Arc<Partition>]) {
         let topic = Arc::new(topic);
         let mut map = self.map.write();
-        gone.iter().for_each(|partition| self.surroundings.removed_traffic().add(partition));
+        gone.iter().for_each(|partition| self.context.removed_traffic().add(partition));
         map.by_id.insert(topic.id, Arc::clone(&topic));
         map.by_name.insert(topic.text.clone(), topic);
     }
@@ -616,12 +620,12 @@ impl Partitions {
             map.by_name.remove(topic.name.as_str());
         }
         let gone = removed.iter().flat_map(|topic| topic.online_partitions());
-        gone.for_each(|partition| self.surroundings.removed_traffic().add(partition));
+        gone.for_each(|partition| self.context.removed_traffic().add(partition));
         drop(map);
         let Some(removed) = removed else { return };
         removed.online_partitions().for_each(|partition| self.discard(partition));
-        self.surroundings.removed_traffic().forget(removed.id);
-        self.directories.sync_names();
+        self.context.removed_traffic().forget(removed.id);
+        self.directories.sync_entries();
     }
 
     /// Deletes a replica that was removed from the map.
@@ -629,7 +633,7 @@ impl Partitions {
         partition.set_deleted();
         self.changed.lock().push(Arc::clone(partition));
         let renamed = partition
-            .with_log_alone(|log| self.directories.delete_log(log, random::id(), self.clock.now_ms()));
+            .with_log_exclusive(|log| self.directories.delete_log(log, random::id(), self.clock.now_ms()));
         let future = partition.cancel_move().map_or(Ok(()), |mut future| self.remove_log(&mut future));
         if let Err(error) = renamed.and(future) {
             error!(partition = %partition.id(), "cannot delete the log: {error}");
@@ -641,8 +645,8 @@ impl Partitions {
 fn warn_of_ignored_configs(before: Option<&Image>, image: &Image, topic: &TopicName) {
     let own = |image: &Image| image.configs(&ConfigResource::topic(topic.as_str()));
     let known = before.map(own).unwrap_or_default();
-    let known: Vec<_> = TopicConfig::passed_over(&known).collect();
-    for setting in TopicConfig::passed_over(&own(image)).filter(|setting| !known.contains(setting)) {
+    let known: Vec<_> = TopicConfig::ignored_settings(&known).collect();
+    for setting in TopicConfig::ignored_settings(&own(image)).filter(|setting| !known.contains(setting)) {
         warn!(%topic, "{setting}");
     }
 }
@@ -654,7 +658,7 @@ fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {
 
 fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
     if let Some(fault) = &recovered.fault {
-        info!(partition = %id, bytes = recovered.bytes_cut, "recovered; truncated after the last valid batch: {fault}");
+        info!(partition = %id, bytes = recovered.bytes_truncated, "recovered; truncated after the last valid batch: {fault}");
     }
 }
 

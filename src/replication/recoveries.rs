@@ -13,12 +13,12 @@ pub(super) struct Recovery {
     logs: u64,
     segments: u64,
     bytes_checked: u64,
-    bytes_cut: u64,
+    bytes_truncated: u64,
 }
 
 impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { logs, segments, bytes_checked, bytes_cut } = *self;
+        let Self { logs, segments, bytes_checked, bytes_truncated } = *self;
         write!(
             f,
             "{} in {} of {} checked",
@@ -26,9 +26,9 @@ impl fmt::Display for Recovery {
             plural(segments, "segment"),
             plural(logs, "log")
         )?;
-        match bytes_cut {
+        match bytes_truncated {
             0 => write!(f, ", nothing truncated"),
-            _ => write!(f, ", {} truncated", plural(bytes_cut, "byte")),
+            _ => write!(f, ", {} truncated", plural(bytes_truncated, "byte")),
         }
     }
 }
@@ -42,7 +42,7 @@ impl Recoveries {
         sum.logs += 1;
         sum.segments += recovered.segments_checked as u64;
         sum.bytes_checked += recovered.bytes_checked;
-        sum.bytes_cut += recovered.bytes_cut;
+        sum.bytes_truncated += recovered.bytes_truncated;
     }
 
     pub(super) fn by_directory(self) -> impl Iterator<Item = (PathBuf, Recovery)> {
@@ -60,7 +60,10 @@ mod tests {
         let one = Recovered { segments_checked: 1, bytes_checked: 2 << 20, ..Recovered::default() };
         all.note(Path::new("/a"), &one);
         all.note(Path::new("/b"), &one);
-        all.note(Path::new("/b"), &Recovered { segments_checked: 1, bytes_cut: 1, ..Recovered::default() });
+        all.note(
+            Path::new("/b"),
+            &Recovered { segments_checked: 1, bytes_truncated: 1, ..Recovered::default() },
+        );
         let lines: Vec<String> = all.by_directory().map(|(_, sum)| sum.to_string()).collect();
         assert_eq!(
             lines,

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm_storage::{Log, LogOptions, LogPoint, StorageError};
+use klamm_storage::{Log, LogCheckpoint, LogOptions, StorageError};
 use klamm_types::Offset;
 
 use super::partition::Partition;
@@ -21,7 +21,7 @@ pub struct Copied {
 
 /// A snapshot of a replica's current and future log, for DescribeLogDirs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Places {
+pub struct ReplicaLogDirs {
     pub directory: Arc<PathBuf>,
     pub size_bytes: u64,
     pub future: Option<FutureLog>,
@@ -65,7 +65,7 @@ impl Partition {
     }
 
     #[must_use]
-    pub fn places(&self) -> Places {
+    pub fn log_dirs(&self) -> ReplicaLogDirs {
         let future = self.future.lock();
         let locked = self.lock();
         let end: Offset = locked.log.log_end_offset();
@@ -74,13 +74,13 @@ impl Partition {
             size_bytes: future.size_bytes(),
             lag: (end - future.log_end_offset()).max(0),
         });
-        Places { directory: locked.log.directory(), size_bytes: locked.log.size_bytes(), future }
+        ReplicaLogDirs { directory: locked.log.directory(), size_bytes: locked.log.size_bytes(), future }
     }
 
     /// The checkpoint entries of the future log.
     #[must_use]
-    pub fn future_checkpoint(&self) -> Option<LogPoint> {
-        self.future.lock().as_ref().map(|future| future.point())
+    pub fn future_checkpoint(&self) -> Option<LogCheckpoint> {
+        self.future.lock().as_ref().map(|future| future.checkpoint())
     }
 
     /// Copies about `max_bytes` to the future log; `None` if the move has ended. Fails on an I/O error in either
@@ -90,7 +90,7 @@ impl Partition {
         let Some(future) = future.as_mut().filter(|_| self.check_online().is_ok()) else { return Ok(None) };
         let copy_chunk = self.lock().log.copy_chunk(future.log_end_offset(), max_bytes)?;
         let (bytes, lag) = future.append_copy_chunk(&copy_chunk, now_ms)?;
-        self.surroundings().touch();
+        self.context().touch();
         Ok(Some(Copied { bytes, lag }))
     }
 
@@ -98,7 +98,7 @@ impl Partition {
     pub fn flush_future(&self) -> Result<(), StorageError> {
         match &mut *self.future.lock() {
             Some(future) => {
-                self.surroundings().touch();
+                self.context().touch();
                 future.flush()
             }
             None => Ok(()),
@@ -112,7 +112,7 @@ impl Partition {
     pub fn finish_move(
         &self,
         now_ms: i64,
-        write_checkpoints: impl FnOnce(LogPoint),
+        write_checkpoints: impl FnOnce(LogCheckpoint),
     ) -> Result<Option<Log>, StorageError> {
         let _no_flush = self.flushing.lock();
         let mut slot = self.future.lock();
@@ -125,7 +125,7 @@ impl Partition {
             }
         }
         future.adopt_state(&locked.log)?;
-        write_checkpoints(future.point());
+        write_checkpoints(future.checkpoint());
         future.become_current()?;
         let Some(future) = slot.take() else { return Ok(None) };
         let before = self.replace_log(&mut locked, *future);

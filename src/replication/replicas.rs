@@ -9,7 +9,9 @@ use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
 use klamm_storage::Log;
 use klamm_types::Offset;
 
-use super::leader::{After, FollowerFetchError, Granted, LogOffsets, Proposal, ReplicaFetch};
+use super::leader::{
+    AlterPartitionOutcome, CommittedIsr, FollowerFetchError, IsrProposal, LogOffsets, ReplicaFetch,
+};
 use super::partition::read::read_log;
 use super::partition::{Durability, Partition, PartitionError, ReadOutcome, ReadSpec};
 use super::role::{PartitionState, Role, offsets_of};
@@ -47,14 +49,14 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         };
         let outcome = read_log(log, spec, start, log.log_end_offset());
-        log.spare_files();
+        log.limit_open_files();
         let mut outcome = outcome?;
         if !count || outcome.diverging.is_some() {
             return Ok((outcome, false));
         }
-        let context = self.surroundings();
-        let (now_ms, broker_states) = (context.now_ms(), |id| context.broker_state(id));
-        leader.note_fetch(fetch, &offsets_of(log), now_ms, &broker_states).map_err(
+        let context = self.context();
+        let (now_ms, broker_statuses) = (context.now_ms(), |id| context.broker_status(id));
+        leader.update_follower_fetch_state(fetch, &offsets_of(log), now_ms, &broker_statuses).map_err(
             |refused| match refused {
                 FollowerFetchError::NoReplica if spec.current_leader_epoch >= 0 => {
                     PartitionError::UnknownLeaderEpoch {
@@ -67,7 +69,7 @@ impl Partition {
                 }
             },
         )?;
-        let proposes = leader.propose_expansion(fetch.replica, &offsets_of(log), &broker_states);
+        let proposes = leader.maybe_expand_isr(fetch.replica, &offsets_of(log), &broker_statuses);
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         outcome.high_watermark = locked.log.high_watermark();
         outcome.last_stable_offset = locked.log.last_stable_offset();
@@ -94,7 +96,7 @@ impl Partition {
     pub fn check_in_sync(&self) -> Result<(), PartitionError> {
         match &self.lock().role {
             Role::Leader(leader) if leader.may_acknowledge(&self.isr_params()) => Ok(()),
-            Role::Leader(_) => Err(PartitionError::TooFewAfterAppend),
+            Role::Leader(_) => Err(PartitionError::NotEnoughReplicasAfterAppend),
             Role::Follower(_) => Err(PartitionError::NotLeader),
         }
     }
@@ -107,7 +109,7 @@ impl Partition {
         if leader.is_alone() || self.check_online().is_err() {
             return false;
         }
-        let proposes = leader.propose_shrink(&offsets, &self.isr_params());
+        let proposes = leader.maybe_shrink_isr(&offsets, &self.isr_params());
         // A follower outside the ISR may no longer count as caught up, which lets the high watermark advance.
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
@@ -118,25 +120,29 @@ impl Partition {
 
     /// The pending ISR change, if any.
     #[must_use]
-    pub fn proposal(&self) -> Option<Proposal> {
+    pub fn proposal(&self) -> Option<IsrProposal> {
         let locked = self.lock();
         let Role::Leader(leader) = &locked.role else { return None };
         self.check_online().ok()?;
-        leader.proposal(&|id| self.surroundings().broker_state(id))
+        leader.proposal(&|id| self.context().broker_status(id))
     }
 
-    pub fn answered(&self, proposal: &Proposal, answer: Result<Granted, ErrorCode>) -> After {
+    pub fn handle_alter_partition_result(
+        &self,
+        proposal: &IsrProposal,
+        answer: Result<CommittedIsr, ErrorCode>,
+    ) -> AlterPartitionOutcome {
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
-        let Role::Leader(leader) = &mut locked.role else { return After::Settled };
+        let Role::Leader(leader) = &mut locked.role else { return AlterPartitionOutcome::Done };
         if leader.epoch() != proposal.leader_epoch {
-            return After::Settled;
+            return AlterPartitionOutcome::Done;
         }
         let after = match answer {
-            Ok(granted) => leader.granted(granted),
-            Err(code) => leader.refused(proposal.partition_epoch, code),
+            Ok(granted) => leader.on_isr_committed(granted),
+            Err(code) => leader.on_isr_rejected(proposal.partition_epoch, code),
         };
-        self.surroundings().isr_changes().note(in_sync_before, locked.in_sync());
+        self.context().isr_changes().note(in_sync_before, locked.in_sync());
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         drop(locked);
@@ -147,7 +153,7 @@ impl Partition {
     }
 
     /// Like [`Partition::with_log`], but fails unless this broker is the leader.
-    pub fn with_led_log<T>(
+    pub fn with_leader_log<T>(
         &self,
         current_leader_epoch: i32,
         query: impl FnOnce(&mut Log) -> Result<T, PartitionError>,
@@ -206,6 +212,6 @@ impl Partition {
         if leader.is_alone() {
             return Ok(Some(offsets.start));
         }
-        Ok(leader.low_watermark(&offsets, &|id| self.surroundings().broker_state(id)))
+        Ok(leader.low_watermark(&offsets, &|id| self.context().broker_status(id)))
     }
 }

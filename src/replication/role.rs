@@ -68,15 +68,15 @@ impl<'a> Locked<'a> {
     }
 
     /// Closes the log's files if too many are open, without marking it as modified.
-    pub(super) fn spare_files(&mut self) {
-        self.held.log.spare_files();
+    pub(super) fn limit_open_files(&mut self) {
+        self.held.log.limit_open_files();
     }
 }
 
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
         if self.is_touched {
-            self.partition.surroundings().touch();
+            self.partition.context().touch();
         }
         if self.held.log.take_flush_request() {
             self.partition.flush_soon();

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::partition::Partition;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Passed {
+pub enum TrafficMetric {
     /// Records appended by producers and coordinators.
     MessagesIn,
     /// The size of their batches, as stored.
@@ -33,7 +33,7 @@ pub struct Counts([u64; KINDS]);
 
 impl Counts {
     #[must_use]
-    pub fn of(&self, what: Passed) -> u64 {
+    pub fn of(&self, what: TrafficMetric) -> u64 {
         self.0[what as usize]
     }
 
@@ -47,36 +47,36 @@ impl Counts {
 pub struct Traffic([AtomicU64; KINDS]);
 
 impl Traffic {
-    fn count(&self, what: Passed, by: u64) {
+    fn count(&self, what: TrafficMetric, by: u64) {
         self.0[what as usize].fetch_add(by, Ordering::Relaxed);
     }
 
     /// Counts a produce request. A duplicate adds no records or bytes.
     pub(super) fn produced(&self, appended: &Appended) {
-        self.count(Passed::ProduceRequests, 1);
+        self.count(TrafficMetric::ProduceRequests, 1);
         if !appended.duplicate {
             let records = appended.last_offset.next() - appended.base_offset;
-            self.count(Passed::MessagesIn, records.unsigned_abs());
-            self.count(Passed::BytesIn, appended.size as u64);
+            self.count(TrafficMetric::MessagesIn, records.unsigned_abs());
+            self.count(TrafficMetric::BytesIn, appended.size as u64);
         }
     }
 
-    pub fn refused_batch(&self) {
-        self.count(Passed::ProduceRequests, 1);
-        self.count(Passed::FailedProduceRequests, 1);
+    pub fn record_failed_produce(&self) {
+        self.count(TrafficMetric::ProduceRequests, 1);
+        self.count(TrafficMetric::FailedProduceRequests, 1);
     }
 
     /// Counts a fetch request. `bytes` is 0 for a follower.
     pub fn fetched(&self, bytes: usize) {
-        self.count(Passed::FetchRequests, 1);
+        self.count(TrafficMetric::FetchRequests, 1);
         if bytes > 0 {
-            self.count(Passed::BytesOut, bytes as u64);
+            self.count(TrafficMetric::BytesOut, bytes as u64);
         }
     }
 
-    pub fn refused_fetch(&self) {
-        self.count(Passed::FetchRequests, 1);
-        self.count(Passed::FailedFetchRequests, 1);
+    pub fn record_failed_fetch(&self) {
+        self.count(TrafficMetric::FetchRequests, 1);
+        self.count(TrafficMetric::FailedFetchRequests, 1);
     }
 
     #[must_use]

@@ -1,7 +1,7 @@
 //! The kinds of writer to a partition: producers, and the group and transaction coordinators. Each is validated
 //! differently.
 
-use klamm_storage::{AppendError, AppendOrigin, Appended, Log, Opening, VerificationGuard};
+use klamm_storage::{AppendError, AppendOrigin, Appended, Log, VerificationGuard, VerificationRequest};
 use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 
 use super::partition::{Accepted, Acks, Partition, PartitionError};
@@ -62,7 +62,7 @@ impl Partition {
     /// verification is needed. Fails if this broker is not the leader, or the producer is fenced.
     pub fn begin_verification(
         &self,
-        opening: &Opening,
+        request: &VerificationRequest,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, PartitionError> {
         self.check_online()?;
@@ -70,7 +70,7 @@ impl Partition {
         let PartitionState { log, role: Role::Leader(_) } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
-        Ok(log.begin_verification(opening, now_ms)?)
+        Ok(log.begin_verification(request, now_ms)?)
     }
 
     /// Checks that a producer's transaction has records here, or was verified with `guard` and has not ended since. For

@@ -37,7 +37,7 @@ const TEXTS: &[Tag] = &[
 ];
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Holder {
+pub struct CertificateInfo {
     /// The distinguished name, as `X500Principal.getName()` gives it: `CN=anna,OU=Sales,O=Org`.
     pub name: String,
     pub common_name: Option<String>,
@@ -53,14 +53,14 @@ pub struct Holder {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("not a valid X.509 certificate")]
-pub struct NoCertificate;
+pub struct InvalidCertificate;
 
-impl Holder {
+impl CertificateInfo {
     /// Parses a DER certificate.
-    pub fn of(certificate: &[u8]) -> Result<Self, NoCertificate> {
-        let (_, certificate) = X509Certificate::from_der(certificate).map_err(|_| NoCertificate)?;
+    pub fn of(certificate: &[u8]) -> Result<Self, InvalidCertificate> {
+        let (_, certificate) = X509Certificate::from_der(certificate).map_err(|_| InvalidCertificate)?;
         let subject = certificate.subject();
-        let alternatives = certificate.subject_alternative_name().map_err(|_| NoCertificate)?;
+        let alternatives = certificate.subject_alternative_name().map_err(|_| InvalidCertificate)?;
         let alternatives = alternatives.map(|extension| &extension.value.general_names);
         let seconds = |time: &ASN1Time| time.timestamp();
         let validity = certificate.validity();
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn invalid_certificates_are_rejected() {
         for bytes in [&b""[..], b"\x30\x82", b"-----BEGIN CERTIFICATE-----"] {
-            assert_eq!(Holder::of(bytes), Err(NoCertificate));
+            assert_eq!(CertificateInfo::of(bytes), Err(InvalidCertificate));
         }
     }
 }

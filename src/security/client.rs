@@ -1,13 +1,13 @@
 //! The client side of SASL authentication, for any mechanism.
 
-use crate::oauthbearer::{Bearer, UNDERSTOOD};
+use crate::oauthbearer::{Bearer, ERROR_ACK};
 use crate::scram::{self, Hash};
-use crate::{Mechanism, Refused, Secret, plain};
+use crate::{AuthenticationError, Mechanism, Secret, plain};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Proof {
+pub enum ClientCredentials {
     /// The password is sent in clear text.
-    Plain(plain::Login),
+    Plain(plain::Credentials),
     Scram {
         hash: Hash,
         user: String,
@@ -30,10 +30,10 @@ pub enum Exchange {
     Scram(Box<scram::Client>),
     /// As [`Exchange::Sent`], but the server may send an error challenge.
     Bearer,
-    Refused(Refused),
+    Failed(AuthenticationError),
 }
 
-impl Proof {
+impl ClientCredentials {
     #[must_use]
     pub fn mechanism(&self) -> Mechanism {
         match self {
@@ -60,17 +60,18 @@ impl Proof {
 impl Exchange {
     /// The response to a server challenge; `None` once authentication is complete. Fails if the server rejects the
     /// client or cannot prove its own identity.
-    pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
+    pub fn evaluate_challenge(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, AuthenticationError> {
         match self {
             Self::Sent | Self::Bearer if message.is_empty() => Ok(None),
-            Self::Sent => Err(Refused::new("the server sent an unexpected SASL challenge")),
-            Self::Scram(client) => client.answer(message),
+            Self::Sent => Err(AuthenticationError::new("the server sent an unexpected SASL challenge")),
+            Self::Scram(client) => client.evaluate_challenge(message),
             Self::Bearer => {
                 let why = String::from_utf8_lossy(message);
-                *self = Self::Refused(Refused::new(format!("the server rejected the token: {why}")));
-                Ok(Some(UNDERSTOOD.to_vec()))
+                *self =
+                    Self::Failed(AuthenticationError::new(format!("the server rejected the token: {why}")));
+                Ok(Some(ERROR_ACK.to_vec()))
             }
-            Self::Refused(refused) => Err(refused.clone()),
+            Self::Failed(error) => Err(error.clone()),
         }
     }
 }
@@ -81,11 +82,14 @@ mod tests {
 
     #[test]
     fn a_rejected_bearer_acknowledges_the_error_and_reports_it() {
-        let proof = Proof::Bearer { token: Secret::new("t"), extensions: Vec::new() };
+        let proof = ClientCredentials::Bearer { token: Secret::new("t"), extensions: Vec::new() };
         let (mut exchange, _) = proof.begin("n");
-        assert_eq!(exchange.answer(crate::oauthbearer::INVALID_TOKEN), Ok(Some(b"\x01".to_vec())));
-        assert!(exchange.answer(b"").unwrap_err().0.contains("invalid_token"));
+        assert_eq!(
+            exchange.evaluate_challenge(crate::oauthbearer::INVALID_TOKEN),
+            Ok(Some(b"\x01".to_vec()))
+        );
+        assert!(exchange.evaluate_challenge(b"").unwrap_err().0.contains("invalid_token"));
         let (mut exchange, _) = proof.begin("n");
-        assert_eq!(exchange.answer(b""), Ok(None));
+        assert_eq!(exchange.evaluate_challenge(b""), Ok(None));
     }
 }

@@ -8,7 +8,7 @@ use ring::signature::{
 };
 use serde_json::Value;
 
-use crate::Refused;
+use crate::AuthenticationError;
 
 #[derive(Debug, Clone, Default)]
 pub struct Jwks {
@@ -57,13 +57,16 @@ fn check_of(algorithm: &str) -> Option<Check> {
 
 impl Jwks {
     /// Skips encryption keys and unknown key types. Fails if no signature key remains.
-    pub fn read(text: &str) -> Result<Self, Refused> {
-        let set: Value = serde_json::from_str(text).map_err(|_| Refused::new("it is not valid JSON"))?;
+    pub fn read(text: &str) -> Result<Self, AuthenticationError> {
+        let set: Value =
+            serde_json::from_str(text).map_err(|_| AuthenticationError::new("it is not valid JSON"))?;
         let keys = set.get("keys").and_then(Value::as_array);
-        let keys = keys.ok_or_else(|| Refused::new("it has no \"keys\" array"))?;
+        let keys = keys.ok_or_else(|| AuthenticationError::new("it has no \"keys\" array"))?;
         let keys: Vec<Jwk> = keys.iter().filter_map(Jwk::read).collect();
         if keys.is_empty() {
-            return Err(Refused::new("it has no RSA, P-256, P-384 or Ed25519 public key for signatures"));
+            return Err(AuthenticationError::new(
+                "it has no RSA, P-256, P-384 or Ed25519 public key for signatures",
+            ));
         }
         Ok(Self { keys })
     }
@@ -81,9 +84,10 @@ impl Jwks {
         id: Option<&str>,
         signing_input: &[u8],
         signature: &[u8],
-    ) -> Result<(), Refused> {
-        let check = check_of(algorithm)
-            .ok_or_else(|| Refused::new(format!("unsupported token signature algorithm {algorithm:?}")))?;
+    ) -> Result<(), AuthenticationError> {
+        let check = check_of(algorithm).ok_or_else(|| {
+            AuthenticationError::new(format!("unsupported token signature algorithm {algorithm:?}"))
+        })?;
         let is_match = |key: &&Jwk| {
             id.is_none_or(|id| key.id.as_deref() == Some(id))
                 && key.algorithm.as_deref().is_none_or(|only| only == algorithm)
@@ -91,12 +95,12 @@ impl Jwks {
         let mut candidates = self.keys.iter().filter(is_match).peekable();
         if candidates.peek().is_none() {
             let named = id.map(|id| format!(" {id:?}")).unwrap_or_default();
-            return Err(Refused::new(format!("the JWKS has no key{named} for {algorithm}")));
+            return Err(AuthenticationError::new(format!("the JWKS has no key{named} for {algorithm}")));
         }
         if candidates.any(|key| key.key.verifies(&check, signing_input, signature)) {
             return Ok(());
         }
-        Err(Refused::new("invalid token signature"))
+        Err(AuthenticationError::new("invalid token signature"))
     }
 }
 

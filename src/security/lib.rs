@@ -5,6 +5,7 @@
 //! - secrets are compared in constant time and never appear in a message, error or debug output;
 //! - an unknown user gets the same challenges, at the same cost, as a known one.
 
+pub mod authorization;
 pub mod certificate;
 pub mod client;
 pub mod jaas;
@@ -16,7 +17,6 @@ pub mod oauthbearer;
 pub mod plain;
 pub mod principal;
 pub mod quotas;
-pub mod rights;
 pub mod scram;
 pub mod secret;
 pub mod tokens;
@@ -30,9 +30,9 @@ pub use tokens::TokenKey;
 /// Why authentication failed. The text is for the local log; the peer gets less detail.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{0}")]
-pub struct Refused(pub String);
+pub struct AuthenticationError(pub String);
 
-impl Refused {
+impl AuthenticationError {
     /// `why` must not contain a secret.
     pub fn new(why: impl Into<String>) -> Self {
         Self(why.into())

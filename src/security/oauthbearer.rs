@@ -6,12 +6,12 @@
 //! C: ^A                                        acknowledgement
 //! ```
 
-use crate::{Refused, Secret};
+use crate::{AuthenticationError, Secret};
 
 const SEPARATOR: char = '\u{1}';
 
 /// The client's acknowledgement of an error challenge.
-pub const UNDERSTOOD: &[u8] = b"\x01";
+pub const ERROR_ACK: &[u8] = b"\x01";
 
 /// The error challenge for a rejected token.
 pub const INVALID_TOKEN: &[u8] = br#"{"status":"invalid_token"}"#;
@@ -25,8 +25,8 @@ pub struct Bearer {
 }
 
 impl Bearer {
-    pub fn read(message: &[u8]) -> Result<Self, Refused> {
-        let malformed = || Refused::new("malformed OAUTHBEARER message");
+    pub fn read(message: &[u8]) -> Result<Self, AuthenticationError> {
+        let malformed = || AuthenticationError::new("malformed OAUTHBEARER message");
         let text = std::str::from_utf8(message).map_err(|_| malformed())?;
         let (header, pairs) = text.split_once(SEPARATOR).ok_or_else(malformed)?;
         let authzid =

@@ -1,27 +1,27 @@
 //! PLAIN (RFC 4616): `[authzid] NUL name NUL password`, in one message.
 
-use crate::{Refused, Secret};
+use crate::{AuthenticationError, Secret};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Login {
+pub struct Credentials {
     pub user: String,
     pub password: Secret,
 }
 
-impl Login {
+impl Credentials {
     /// Parses a client's message. An authorization id other than the user name is rejected.
-    pub fn read(message: &[u8]) -> Result<Self, Refused> {
-        let text =
-            std::str::from_utf8(message).map_err(|_| Refused::new("malformed PLAIN message: not UTF-8"))?;
+    pub fn read(message: &[u8]) -> Result<Self, AuthenticationError> {
+        let text = std::str::from_utf8(message)
+            .map_err(|_| AuthenticationError::new("malformed PLAIN message: not UTF-8"))?;
         let parts: Vec<&str> = text.split('\0').collect();
         let [authzid, user, password] = parts[..] else {
-            return Err(Refused::new("malformed PLAIN message: expected three parts"));
+            return Err(AuthenticationError::new("malformed PLAIN message: expected three parts"));
         };
         if user.is_empty() || password.is_empty() {
-            return Err(Refused::new("empty user name or password"));
+            return Err(AuthenticationError::new("empty user name or password"));
         }
         if !authzid.is_empty() && authzid != user {
-            return Err(Refused::new(format!(
+            return Err(AuthenticationError::new(format!(
                 "authorization id {authzid:?} differs from user name {user:?}"
             )));
         }
@@ -41,18 +41,18 @@ mod tests {
 
     #[test]
     fn a_message_round_trips() {
-        let login = Login { user: "tim".to_owned(), password: Secret::new("tan staaf tan staaf") };
+        let login = Credentials { user: "tim".to_owned(), password: Secret::new("tan staaf tan staaf") };
         assert_eq!(login.message(), b"\0tim\0tan staaf tan staaf");
-        assert_eq!(Login::read(&login.message()), Ok(login));
+        assert_eq!(Credentials::read(&login.message()), Ok(login));
         for bad in [&b""[..], b"tim", b"\0tim", b"\0tim\0", b"\0\0x", b"\0tim\0x\0y", b"\0tim\0\xff"] {
-            assert!(Login::read(bad).is_err(), "{bad:?}");
+            assert!(Credentials::read(bad).is_err(), "{bad:?}");
         }
     }
 
     #[test]
     fn cve_2017_12610_impersonation_is_rejected() {
-        assert!(Login::read(b"tim\0tim\0secret").is_ok());
-        let refused = Login::read(b"admin\0tim\0secret").unwrap_err();
-        assert!(refused.0.contains("admin") && !refused.0.contains("secret"), "{refused}");
+        assert!(Credentials::read(b"tim\0tim\0secret").is_ok());
+        let error = Credentials::read(b"admin\0tim\0secret").unwrap_err();
+        assert!(error.0.contains("admin") && !error.0.contains("secret"), "{error}");
     }
 }

@@ -70,7 +70,7 @@ impl Principal {
 
     /// Delegation token requests require an authenticated principal that did not itself use a token.
     #[must_use]
-    pub fn may_ask_for_tokens(&self) -> bool {
+    pub fn allows_token_requests(&self) -> bool {
         !self.by_token && !self.is_same_as(&Self::anonymous())
     }
 }

@@ -26,7 +26,7 @@ impl Secret {
     /// Compares in constant time.
     #[must_use]
     pub fn is(&self, given: &str) -> bool {
-        are_same(self.0.as_bytes(), given.as_bytes())
+        constant_time_eq(self.0.as_bytes(), given.as_bytes())
     }
 
     /// Derives a password for `purpose` from this secret: letters, digits, `-` and `_`. It reveals neither the secret
@@ -55,7 +55,7 @@ impl Eq for Secret {}
 
 /// Compares digests, so the time does not depend on where the inputs differ.
 #[must_use]
-pub fn are_same(left: &[u8], right: &[u8]) -> bool {
+pub fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
     let key = hmac::Key::new(hmac::HMAC_SHA256, b"klamm compares");
     hmac::verify(&key, right, hmac::sign(&key, left).as_ref()).is_ok()
 }

@@ -37,19 +37,19 @@ impl TokenKey {
     #[must_use]
     pub fn credential(&self, hash: Hash, token_id: &str) -> Credential {
         let password = STANDARD.encode(self.sign(token_id));
-        Credential::new(hash, &password, &self.credential_of_nobody(hash, token_id).salt, *ITERATIONS.start())
+        Credential::new(hash, &password, &self.mock_credential(hash, token_id).salt, *ITERATIONS.start())
     }
 
     /// The credential for an unknown token: it yields the same challenge, but no HMAC matches it.
     #[must_use]
-    pub fn credential_of_nobody(&self, hash: Hash, token_id: &str) -> Credential {
+    pub fn mock_credential(&self, hash: Hash, token_id: &str) -> Credential {
         let like = Credential {
             salt: vec![0; SALT_BYTES],
             stored_key: Vec::new(),
             server_key: self.sign("of nobody"),
             iterations: *ITERATIONS.start(),
         };
-        Credential::of_nobody(hash, token_id, Some(&like))
+        Credential::mock(hash, token_id, Some(&like))
     }
 }
 
@@ -89,13 +89,13 @@ mod tests {
                 let password = Secret::new(STANDARD.encode(key.sign("id")));
                 let (mut client, first) = Client::begin(hash, "id", password, true, "client");
                 let first = ClientFirst::read(&first).unwrap();
-                let (server, question) = Server::ask(hash, first, credential, is_known, "server");
-                let proof = client.answer(&question).unwrap().unwrap();
-                (question, server.check(&proof).and_then(|signature| client.answer(&signature)))
+                let (server, question) = Server::challenge(hash, first, credential, is_known, "server");
+                let proof = client.evaluate_challenge(&question).unwrap().unwrap();
+                (question, server.check(&proof).and_then(|signature| client.evaluate_challenge(&signature)))
             };
             let (question, outcome) = log_in(key.credential(hash, "id"), true);
             assert_eq!(outcome, Ok(None));
-            let (same, outcome) = log_in(key.credential_of_nobody(hash, "id"), false);
+            let (same, outcome) = log_in(key.mock_credential(hash, "id"), false);
             assert_eq!(question, same);
             assert!(outcome.is_err());
         }

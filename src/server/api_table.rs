@@ -4,16 +4,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_metadata::rights::Denied;
+use klamm_metadata::authorization::AuthorizationError;
 use klamm_net::{Answer, Reply};
 use klamm_protocol::{Api, ApiKey, DecodeError};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 
 use crate::handlers::api_versions;
-use crate::handlers::decided::{AsksController, Decided, decide};
+use crate::handlers::decided::{ControllerAccess, ControllerRequest, decide};
 use crate::request::call::{Call, Refusal};
 use crate::request::refusals::{Refusable, refuse};
-use crate::request::sasl::Taken;
+use crate::request::sasl::SaslOutcome;
 use crate::request::session::Session;
 
 /// `S` is the state behind the listener.
@@ -29,7 +29,7 @@ pub(crate) struct Row<S> {
 #[derive(Clone, Copy)]
 struct ClusterRight {
     operation: Operation,
-    refuse: fn(&Call, &Denied) -> Result<Reply, DecodeError>,
+    refuse: fn(&Call, &AuthorizationError) -> Result<Reply, DecodeError>,
 }
 
 /// An API that requires no authorization.
@@ -37,7 +37,7 @@ pub(crate) const fn anyone<S>(key: ApiKey, handle: Handler<S>) -> Row<S> {
     Row { key, needs: None, handle }
 }
 
-/// An API whose handler authorizes the resources in the request through [`Call::rights`].
+/// An API whose handler authorizes the resources in the request through [`Call::authorization`].
 pub(crate) const fn named<S>(key: ApiKey, handle: Handler<S>) -> Row<S> {
     Row { key, needs: None, handle }
 }
@@ -48,13 +48,13 @@ pub(crate) const fn needs<R: Refusable, S>(operation: Operation, handle: Handler
 }
 
 /// An API that the active controller handles and authorizes.
-pub(crate) const fn decided<R: Decided, S: AsksController>() -> Row<S> {
+pub(crate) const fn decided<R: ControllerRequest, S: ControllerAccess>() -> Row<S> {
     Row { key: R::KEY, needs: None, handle: decide::<R, S> }
 }
 
 pub(crate) struct ApiTable<S: 'static>(&'static [Row<S>]);
 
-impl<S: AsksController> ApiTable<S> {
+impl<S: ControllerAccess> ApiTable<S> {
     /// Fails to compile unless the rows are sorted by API key and unique.
     pub(crate) const fn new(rows: &'static [Row<S>]) -> Self {
         let mut next = 1;
@@ -74,9 +74,9 @@ impl<S: AsksController> ApiTable<S> {
     pub(crate) fn answer(&self, service: &Arc<S>, session: &mut Session, frame: Bytes) -> Reply {
         if let Some(login) = &mut session.login {
             match login.take(&session.peer, &frame) {
-                Taken::Passed => {}
-                Taken::Answered(reply) => return reply,
-                Taken::Proved(peer, reply) => {
+                SaslOutcome::Passed => {}
+                SaslOutcome::Answered(reply) => return reply,
+                SaslOutcome::Authenticated(peer, reply) => {
                     session.peer = peer;
                     return reply;
                 }
@@ -103,9 +103,9 @@ impl<S: AsksController> ApiTable<S> {
             }
             return Err(Refusal::UnsupportedVersion { api: api.name, version: call.version });
         }
-        call.judge_by(service.authorizer(), || service.controller().image());
+        call.authorize_with(service.authorizer(), || service.controller().image());
         if let Some(right) = &row.needs
-            && let Err(denied) = call.rights.cluster(right.operation)
+            && let Err(denied) = call.authorization.cluster(right.operation)
         {
             return Ok((right.refuse)(&call, &denied)?);
         }

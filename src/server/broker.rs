@@ -4,31 +4,31 @@
 use std::sync::Arc;
 
 use klamm_replication::{SessionCache, Throttle};
-use klamm_security::rights::Authorizer;
+use klamm_security::authorization::Authorizer;
 
-use crate::access::authentication::Logins;
+use crate::access::authentication::Authenticator;
 use crate::access::certificates::Certificates;
 use crate::access::client_quotas::ClientQuotas;
 use crate::core::Core;
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::inter_broker::end_offsets::Leaders;
-use crate::request::census::Census;
+use crate::request::census::ConnectionCounts;
 use crate::request::request_times::RequestTimes;
 use crate::schema_check::SchemaCheck;
-use crate::share::{ShareStates, Shares};
+use crate::share::{ShareCoordinator, SharePartitionManager};
 use crate::tasks::isr::IsrQueue;
 use crate::tasks::mover::Mover;
 use crate::telemetry::Telemetry;
-use crate::transactions::Transactions;
+use crate::transactions::TransactionCoordinator;
 use crate::transactions::verifier::TransactionVerifier;
 
 pub(crate) struct Broker {
     pub core: Arc<Core>,
-    pub groups: Arc<Groups>,
-    pub transactions: Arc<Transactions>,
+    pub groups: Arc<GroupCoordinator>,
+    pub transactions: Arc<TransactionCoordinator>,
     pub verifier: TransactionVerifier,
-    pub share_states: Arc<ShareStates>,
-    pub shares: Arc<Shares>,
+    pub share_states: Arc<ShareCoordinator>,
+    pub shares: Arc<SharePartitionManager>,
     /// Incremental fetch sessions.
     pub sessions: SessionCache,
     /// Limits what is sent to throttled followers.
@@ -38,11 +38,11 @@ pub(crate) struct Broker {
     pub leaders: Arc<Leaders>,
     pub schemas: SchemaCheck,
     pub certificates: Arc<Certificates>,
-    pub logins: Arc<Logins>,
+    pub authenticator: Arc<Authenticator>,
     /// `None` if ACLs are not enforced.
     pub authorizer: Option<Arc<Authorizer>>,
     pub quotas: Arc<ClientQuotas>,
-    pub census: Arc<Census>,
+    pub census: Arc<ConnectionCounts>,
     /// `None` without a metrics listener.
     pub request_times: Option<Arc<RequestTimes>>,
     pub telemetry: Telemetry,

@@ -39,11 +39,11 @@ use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
-use klamm_security::rights::{Authorizer, Operation};
+use klamm_security::authorization::{Authorizer, Operation};
 
 use crate::api_table::{ApiTable, Row, anyone, decided, named, needs};
 use crate::broker::Broker;
-use crate::handlers::decided::AsksController;
+use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{
     acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topic_partitions, fetch,
     find_coordinator, groups, list_offsets, log_dirs, metadata, offset_for_leader_epoch, produce, producers,
@@ -58,15 +58,15 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::Fetch, fetch::handle),
     named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, &call)),
     named(ApiKey::Metadata, |broker, _, call| metadata::handle(&broker.core, call)),
-    named(ApiKey::OffsetCommit, |broker, _, call| groups::commit(&broker.groups, call)),
-    named(ApiKey::OffsetFetch, |broker, _, call| groups::fetch(&broker.groups, call)),
-    named(ApiKey::FindCoordinator, |broker, _, call| find_coordinator::find(broker, call)),
-    named(ApiKey::JoinGroup, |broker, _, call| groups::join(&broker.groups, call)),
+    named(ApiKey::OffsetCommit, |broker, _, call| groups::offset_commit(&broker.groups, call)),
+    named(ApiKey::OffsetFetch, |broker, _, call| groups::offset_fetch(&broker.groups, call)),
+    named(ApiKey::FindCoordinator, |broker, _, call| find_coordinator::handle(broker, call)),
+    named(ApiKey::JoinGroup, |broker, _, call| groups::join_group(&broker.groups, call)),
     named(ApiKey::Heartbeat, |broker, _, call| groups::heartbeat(&broker.groups, call)),
-    named(ApiKey::LeaveGroup, |broker, _, call| groups::leave(&broker.groups, call)),
-    named(ApiKey::SyncGroup, |broker, _, call| groups::sync(&broker.groups, call)),
-    named(ApiKey::DescribeGroups, |broker, _, call| groups::describe(&broker.groups, call)),
-    named(ApiKey::ListGroups, |broker, _, call| groups::list(&broker.groups, call)),
+    named(ApiKey::LeaveGroup, |broker, _, call| groups::leave_group(&broker.groups, call)),
+    named(ApiKey::SyncGroup, |broker, _, call| groups::sync_group(&broker.groups, call)),
+    named(ApiKey::DescribeGroups, |broker, _, call| groups::describe_groups(&broker.groups, call)),
+    named(ApiKey::ListGroups, |broker, _, call| groups::list_groups(&broker.groups, call)),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
     anyone(ApiKey::ApiVersions, |broker, session, call| {
         api_versions::handle(APIS.served(), &broker.core, session, &call)
@@ -78,23 +78,23 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::OffsetForLeaderEpoch, |broker, _, call| {
         offset_for_leader_epoch::handle(&broker.core, &call)
     }),
-    named(ApiKey::AddPartitionsToTxn, |broker, _, call| transactions::add_partitions(broker, call)),
-    named(ApiKey::AddOffsetsToTxn, |broker, _, call| transactions::add_offsets(broker, call)),
-    named(ApiKey::EndTxn, |broker, _, call| transactions::end(broker, call)),
+    named(ApiKey::AddPartitionsToTxn, |broker, _, call| transactions::add_partitions_to_txn(broker, call)),
+    named(ApiKey::AddOffsetsToTxn, |broker, _, call| transactions::add_offsets_to_txn(broker, call)),
+    named(ApiKey::EndTxn, |broker, _, call| transactions::end_txn(broker, call)),
     named(ApiKey::WriteTxnMarkers, |broker, _, call| {
         write_txn_markers::write(&broker.core, &broker.groups, call)
     }),
-    named(ApiKey::TxnOffsetCommit, |broker, _, call| groups::commit_in_transaction(broker, call)),
+    named(ApiKey::TxnOffsetCommit, |broker, _, call| groups::txn_offset_commit(broker, call)),
     needs::<DescribeAclsRequest, _>(Operation::Describe, |broker, _, call| acls::describe(&**broker, &call)),
     decided::<CreateAclsRequest, _>(),
     decided::<DeleteAclsRequest, _>(),
-    named(ApiKey::DescribeConfigs, |broker, _, call| configs::describe(&broker.core, &call)),
-    named(ApiKey::AlterConfigs, |broker, _, call| configs::alter(broker, call)),
+    named(ApiKey::DescribeConfigs, |broker, _, call| configs::describe_configs(&broker.core, &call)),
+    named(ApiKey::AlterConfigs, |broker, _, call| configs::alter_configs(broker, call)),
     needs::<AlterReplicaLogDirsRequest, _>(Operation::Alter, |broker, _, call| {
-        log_dirs::alter(&broker.core, &broker.mover, call)
+        log_dirs::alter_replica_log_dirs(&broker.core, &broker.mover, call)
     }),
     needs::<DescribeLogDirsRequest, _>(Operation::Describe, |broker, _, call| {
-        log_dirs::describe(&broker.core, &call)
+        log_dirs::describe_log_dirs(&broker.core, &call)
     }),
     anyone(ApiKey::SaslAuthenticate, |_, _, call| sasl::authenticate(&call)),
     decided::<CreatePartitionsRequest, _>(),
@@ -102,12 +102,14 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     decided::<RenewDelegationTokenRequest, _>(),
     decided::<ExpireDelegationTokenRequest, _>(),
     named(ApiKey::DescribeDelegationToken, |broker, _, call| tokens::describe(&broker.core, &call)),
-    named(ApiKey::DeleteGroups, |broker, _, call| groups::delete(&broker.groups, call)),
+    named(ApiKey::DeleteGroups, |broker, _, call| groups::delete_groups(&broker.groups, call)),
     decided::<ElectLeadersRequest, _>(),
-    named(ApiKey::IncrementalAlterConfigs, |broker, _, call| configs::alter_incrementally(broker, call)),
+    named(ApiKey::IncrementalAlterConfigs, |broker, _, call| {
+        configs::incremental_alter_configs(broker, call)
+    }),
     decided::<AlterPartitionReassignmentsRequest, _>(),
     decided::<ListPartitionReassignmentsRequest, _>(),
-    named(ApiKey::OffsetDelete, |broker, _, call| groups::delete_offsets(&broker.groups, call)),
+    named(ApiKey::OffsetDelete, |broker, _, call| groups::offset_delete(&broker.groups, call)),
     needs::<DescribeClientQuotasRequest, _>(Operation::DescribeConfigs, |broker, _, call| {
         client_quotas::describe(&broker.core, &call)
     }),
@@ -123,10 +125,14 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     anyone(ApiKey::DescribeCluster, |broker, _, call| cluster::describe(&broker.core, &call)),
     named(ApiKey::DescribeProducers, |broker, _, call| producers::describe(&broker.core, &call)),
     decided::<UnregisterBrokerRequest, _>(),
-    named(ApiKey::DescribeTransactions, |broker, _, call| transactions::describe(broker, call)),
-    named(ApiKey::ListTransactions, |broker, _, call| transactions::list(broker, call)),
-    named(ApiKey::ConsumerGroupHeartbeat, |broker, _, call| groups::heartbeat_consumer(&broker.groups, call)),
-    named(ApiKey::ConsumerGroupDescribe, |broker, _, call| groups::describe_consumer(&broker.groups, call)),
+    named(ApiKey::DescribeTransactions, |broker, _, call| transactions::describe_transactions(broker, call)),
+    named(ApiKey::ListTransactions, |broker, _, call| transactions::list_transactions(broker, call)),
+    named(ApiKey::ConsumerGroupHeartbeat, |broker, _, call| {
+        groups::consumer_group_heartbeat(&broker.groups, call)
+    }),
+    named(ApiKey::ConsumerGroupDescribe, |broker, _, call| {
+        groups::consumer_group_describe(&broker.groups, call)
+    }),
     anyone(ApiKey::GetTelemetrySubscriptions, |broker, session, call| {
         telemetry::subscriptions(&broker.core, &broker.telemetry, session, &call)
     }),
@@ -134,13 +140,17 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
         telemetry::push(&broker.core, &broker.telemetry, session, &call)
     }),
     needs::<ListConfigResourcesRequest, _>(Operation::DescribeConfigs, |broker, _, call| {
-        configs::list_resources(&broker.core, &call)
+        configs::list_config_resources(&broker.core, &call)
     }),
     named(ApiKey::DescribeTopicPartitions, |broker, _, call| {
         describe_topic_partitions::handle(&broker.core, &call)
     }),
-    named(ApiKey::ShareGroupHeartbeat, |broker, _, call| groups::share::heartbeat(&broker.groups, call)),
-    named(ApiKey::ShareGroupDescribe, |broker, _, call| groups::share::describe(&broker.groups, call)),
+    named(ApiKey::ShareGroupHeartbeat, |broker, _, call| {
+        groups::share::share_group_heartbeat(&broker.groups, call)
+    }),
+    named(ApiKey::ShareGroupDescribe, |broker, _, call| {
+        groups::share::share_group_describe(&broker.groups, call)
+    }),
     named(ApiKey::ShareFetch, |broker, session, call| share_records::fetch(&broker.shares, session, call)),
     named(ApiKey::ShareAcknowledge, |broker, _, call| share_records::acknowledge(&broker.shares, call)),
     needs::<AddRaftVoterRequest, _>(Operation::Alter, |broker, _, call| {
@@ -156,10 +166,10 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     share_state::<ReadShareGroupStateSummaryRequest>(),
     named(ApiKey::DescribeShareGroupOffsets, |broker, _, call| groups::share_offsets::describe(broker, call)),
     named(ApiKey::AlterShareGroupOffsets, |broker, _, call| {
-        groups::share::alter_offsets(&broker.groups, call)
+        groups::share::alter_share_group_offsets(&broker.groups, call)
     }),
     named(ApiKey::DeleteShareGroupOffsets, |broker, _, call| {
-        groups::share::delete_offsets(&broker.groups, call)
+        groups::share::delete_share_group_offsets(&broker.groups, call)
     }),
     decided::<UnregisterControllerRequest, _>(),
 ]);
@@ -175,7 +185,7 @@ impl Service for Broker {
     type Session = Session;
 
     fn open(&self, peer: &Peer) -> Session {
-        Session::new(peer.clone(), &self.logins).held_to(&self.quotas).counted_in(&self.census)
+        Session::new(peer.clone(), &self.authenticator).with_quotas(&self.quotas).counted_in(&self.census)
     }
 
     fn stranger(&self, session: &Session) -> Option<Stranger> {
@@ -212,7 +222,7 @@ impl Service for Broker {
     }
 }
 
-impl AsksController for Broker {
+impl ControllerAccess for Broker {
     fn controller(&self) -> &Controller {
         &self.core.controller
     }
@@ -221,7 +231,7 @@ impl AsksController for Broker {
         self.authorizer.as_ref()
     }
 
-    async fn carried_out(&self) {
-        self.core.partitions_made().await;
+    async fn metadata_applied(&self) {
+        self.core.metadata_applied().await;
     }
 }

@@ -39,12 +39,12 @@ mod telemetry;
 mod transactions;
 
 pub use self::access::audit_log::{AuditFile, AuditLog, AuditTarget};
-pub use self::access::authentication::{LoginError, Logins, Rules};
-pub use self::access::certificates::{Calls, Certificates, ListenerTlsError};
+pub use self::access::authentication::{Authenticator, SaslConfig, SaslConfigError};
+pub use self::access::certificates::{Certificates, ListenerTlsError, OutgoingOptions};
 pub use self::access::connection_limits;
 pub use self::core::Core;
 pub use self::inter_broker::channel::inter_broker_address;
-pub use self::metrics::{Subject, Watched, metric_definitions};
+pub use self::metrics::{MetricsListener, MetricsSource, metric_definitions};
 pub use self::quorum::ControllerService;
 pub use self::quorum::listener::{ControllerListener, ControllerRuntime};
 pub use self::request::call::Call;
@@ -53,4 +53,4 @@ pub use self::running_broker::{
 };
 pub use self::schema_check::{KnowSchemas, NamedSchema};
 pub use self::tasks::leaderless;
-pub use self::transactions::verifier::{Answering, VerifyTransactions};
+pub use self::transactions::verifier::{PendingVerification, VerifyTransactions};

@@ -15,7 +15,7 @@ use tokio::runtime::Handle;
 use tracing::info;
 
 /// A probe that times out does not count as refused.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Probes are repeated because a dying process closes its sockets one at a time.
 const PROBES: usize = 5;
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
@@ -33,7 +33,7 @@ impl Lifeline {
     pub(crate) fn track(current: &mut Option<Self>, controller: &Controller, broker: i32, epoch: i64) {
         let known = current.as_ref().map(|lifeline| (lifeline.broker, lifeline.epoch));
         // A client that falsely names a broker causes no more than a probe of that broker's port.
-        if known != Some((broker, epoch)) && is_its_life(controller, broker, epoch) {
+        if known != Some((broker, epoch)) && is_current_epoch(controller, broker, epoch) {
             *current = Some(Self { controller: controller.clone(), broker, epoch });
         }
     }
@@ -48,7 +48,7 @@ impl Drop for Lifeline {
     }
 }
 
-fn is_its_life(controller: &Controller, broker: i32, epoch: i64) -> bool {
+fn is_current_epoch(controller: &Controller, broker: i32, epoch: i64) -> bool {
     controller.image().broker(broker).is_some_and(|registered| registered.epoch == epoch)
 }
 
@@ -79,7 +79,7 @@ async fn probe(controller: Controller, broker: i32, epoch: i64) {
     let clock = SystemClock::new();
     for _ in 0..PROBES {
         if is_gone(&address).await {
-            if is_its_life(&controller, broker, epoch) {
+            if is_current_epoch(&controller, broker, epoch) {
                 info!(
                     broker,
                     "fencing the broker: its heartbeat connection closed and its port refuses connections"
@@ -99,7 +99,7 @@ async fn is_gone(address: &Address) -> bool {
         answer = knock(address) => {
             answer.is_err_and(|error| matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound))
         }
-        () = clock.wait(PATIENCE) => false,
+        () = clock.wait(TIMEOUT) => false,
     }
 }
 

@@ -36,10 +36,10 @@ pub struct Damage {
 
 impl Damage {
     /// Damage to a partition's log that is not tied to one file.
-    pub fn new(kind: DamageKind, folder: &Path, offsets: Range<Offset>, why: impl Into<String>) -> Self {
-        let directory = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
+    pub fn new(kind: DamageKind, dir: &Path, offsets: Range<Offset>, why: impl Into<String>) -> Self {
+        let directory = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory.unwrap_or(Path::new(".")).to_owned();
-        Self { kind, file: folder.to_owned(), position: None, offsets, why: why.into(), directory }
+        Self { kind, file: dir.to_owned(), position: None, offsets, why: why.into(), directory }
     }
 
     #[must_use]

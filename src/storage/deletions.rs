@@ -10,12 +10,12 @@ use parking_lot::Mutex;
 
 use super::disk::Disk;
 use super::error::StorageError;
-use super::place::{DELETED_SUFFIX, LogLocation, Suffix, file_name};
+use super::log_files::{DELETED_SUFFIX, LogLocation, Suffix, file_name};
 
 #[derive(Debug)]
 struct PendingDeletion {
     path: PathBuf,
-    is_folder: bool,
+    is_dir: bool,
     due_ms: i64,
 }
 
@@ -28,7 +28,7 @@ pub struct DeletionQueue {
 impl DeletionQueue {
     /// Queues a file that was already renamed.
     pub fn add_file(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_folder: false, due_ms });
+        self.pending.lock().push(PendingDeletion { path, is_dir: false, due_ms });
     }
 
     /// Renames and queues all files of a segment, including its producer snapshot.
@@ -62,7 +62,7 @@ impl DeletionQueue {
     }
 
     pub(super) fn add_folder(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_folder: true, due_ms });
+        self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms });
     }
 
     #[must_use]
@@ -88,8 +88,8 @@ impl DeletionQueue {
             let mut pending = self.pending.lock();
             pending.extract_if(.., |one| one.due_ms <= now_ms).collect()
         };
-        for PendingDeletion { path, is_folder, .. } in &due {
-            let removed = if *is_folder { disk.remove_folder(path) } else { disk.remove_file(path) };
+        for PendingDeletion { path, is_dir, .. } in &due {
+            let removed = if *is_dir { disk.remove_dir(path) } else { disk.remove_file(path) };
             removed.map_err(StorageError::io("remove", path))?;
         }
         Ok(due.len())

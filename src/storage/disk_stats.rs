@@ -33,8 +33,8 @@ impl FileKind {
     pub fn of(path: &Path) -> Self {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("log") => {
-                let folder = path.parent().and_then(Path::file_name).and_then(|name| name.to_str());
-                if folder.is_some_and(|name| name.starts_with("__cluster_metadata-")) {
+                let dir = path.parent().and_then(Path::file_name).and_then(|name| name.to_str());
+                if dir.is_some_and(|name| name.starts_with("__cluster_metadata-")) {
                     Self::MetadataLog
                 } else {
                     Self::Log

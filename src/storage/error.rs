@@ -20,7 +20,7 @@ pub struct DirectoryOffline {
 
 #[derive(Debug, Error)]
 pub enum StorageError {
-    #[error("{action} {}: {source}{}", path.display(), room_hint(source))]
+    #[error("{action} {}: {source}{}", path.display(), disk_full_hint(source))]
     Io {
         /// The operation: `open`, `write`, `sync` …
         action: &'static str,
@@ -50,7 +50,7 @@ pub enum StorageError {
 
 /// The remedy to append to an ENOSPC or EDQUOT error; empty for other errors.
 #[must_use]
-pub fn room_hint(error: &io::Error) -> &'static str {
+pub fn disk_full_hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             ": free a few MiB there and restart; then topics can be deleted and records trimmed"
@@ -161,7 +161,7 @@ pub enum AppendError {
     },
     /// Only the space reserved for the node's own files is left.
     #[error("the disk is full: records are rejected until space is freed; delete topics or trim records")]
-    NoRoom,
+    DiskFull,
     #[error(transparent)]
     Storage(#[from] StorageError),
 }

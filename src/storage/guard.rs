@@ -103,16 +103,16 @@ impl Disk for GuardedDisk {
         Ok(Arc::new(GuardedFile { inner, health: Arc::clone(&self.health), path: path.to_owned() }))
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        self.health.read_op("list", folder, || self.inner.list(folder))
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
+        self.health.read_op("list", dir, || self.inner.list(dir))
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
         self.health.read_op("stat", path, || self.inner.stat(path))
     }
 
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
-        self.health.write_op("create", path, || self.inner.create_folder(path))
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.health.write_op("create", path, || self.inner.create_dir(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -123,20 +123,20 @@ impl Disk for GuardedDisk {
         self.health.write_op("remove", path, || self.inner.remove_file(path))
     }
 
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
-        self.health.write_op("remove", path, || self.inner.remove_folder(path))
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.health.write_op("remove", path, || self.inner.remove_dir(path))
     }
 
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.health.write_op("sync", folder, || self.inner.sync_dir(folder))
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.health.write_op("sync", dir, || self.inner.sync_dir(dir))
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         self.inner.lock(path)
     }
 
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        self.health.read_op("statvfs", folder, || self.inner.space(folder))
+    fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
+        self.health.read_op("statvfs", dir, || self.inner.space(dir))
     }
 
     fn has_space(&self, bytes: u64) -> bool {

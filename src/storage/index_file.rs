@@ -299,9 +299,9 @@ mod tests {
 
     #[test]
     fn entries_are_found_in_the_tail_in_the_file_and_in_the_map() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        let path = folder.path().join("0.index");
+        let path = dir.path().join("0.index");
         let mut index = IndexFile::<8>::empty(disk.open(&path, Access::Create).unwrap()).unwrap();
         for n in 1..=5_000u64 {
             index.push(&(n * 10).to_be_bytes(), 1 << 20).unwrap();
@@ -334,8 +334,8 @@ mod tests {
 
     #[test]
     fn every_entry_of_a_growing_index_is_found() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = RealDisk::new().open(&folder.path().join("0.index"), Access::Create).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk::new().open(&dir.path().join("0.index"), Access::Create).unwrap();
         let mut index = IndexFile::<8>::empty(file).unwrap();
         for n in 1..=4 * u64::from(BLOCK_ENTRIES) {
             index.push(&(n * 2).to_be_bytes(), 1 << 20).unwrap();
@@ -355,9 +355,9 @@ mod tests {
 
     #[test]
     fn a_file_with_a_partial_entry_is_rejected() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        let file = disk.open(&folder.path().join("0.index"), Access::Create).unwrap();
+        let file = disk.open(&dir.path().join("0.index"), Access::Create).unwrap();
         file.set_len(15).unwrap();
         assert!(IndexFile::<8>::load(file, false).unwrap().is_none());
     }

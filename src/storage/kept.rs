@@ -28,7 +28,7 @@ pub(crate) fn save_range(
     let target = disk.open(&kept, Access::Replace)?;
     copy(file, range, &*target, 0)?;
     target.sync()?;
-    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))?;
+    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))?;
     Ok(kept)
 }
 
@@ -39,7 +39,7 @@ pub(crate) fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<
     }
     let kept = unused_name(disk, path)?;
     disk.rename(path, &kept)?;
-    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))?;
+    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))?;
     Ok(Some(kept))
 }
 

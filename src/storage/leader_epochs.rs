@@ -9,7 +9,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::checkpoint::{LEADER_EPOCH_FILE, parse_epochs, render_epochs};
 use super::disk::{read_small, replace_file};
 use super::error::StorageError;
-use super::place::LogLocation;
+use super::log_files::LogLocation;
 
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct LeaderEpochs {
@@ -111,7 +111,7 @@ impl LeaderEpochs {
     }
 
     /// Like `assign`, but does nothing unless `epoch` is newer than the latest one.
-    pub fn assign_if_younger(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
+    pub fn assign_if_newer(&mut self, epoch: LeaderEpoch, start: Offset) -> bool {
         self.latest().is_none_or(|latest| latest < epoch) && self.assign(epoch, start)
     }
 
@@ -189,7 +189,7 @@ mod tests {
         assert!(!known.assign(LeaderEpoch(5), Offset(25)));
         assert!(known.assign(LeaderEpoch(6), Offset(10)));
         assert_eq!(known, epochs(&[(1, 0), (6, 10)]));
-        assert!(!known.assign_if_younger(LeaderEpoch(6), Offset(5)));
+        assert!(!known.assign_if_newer(LeaderEpoch(6), Offset(5)));
         assert!(!known.assign(LeaderEpoch(-1), Offset(50)));
     }
 
@@ -216,13 +216,13 @@ mod tests {
 
     #[test]
     fn kafka_16541_a_torn_checkpoint_is_taken_as_missing_and_stored_whole() {
-        let folder = tempfile::tempdir().unwrap();
-        let location = LogLocation::new(RealDisk::new(), folder.path(), &LogOptions::default());
+        let dir = tempfile::tempdir().unwrap();
+        let location = LogLocation::new(RealDisk::new(), dir.path(), &LogOptions::default());
         assert_eq!(LeaderEpochs::load(&location).unwrap(), (LeaderEpochs::default(), true));
         let known = epochs(&[(1, 0), (3, 10)]);
         known.store(&location).unwrap();
         assert_eq!(LeaderEpochs::load(&location).unwrap(), (known, true));
-        let path = folder.path().join(LEADER_EPOCH_FILE);
+        let path = dir.path().join(LEADER_EPOCH_FILE);
         for torn in ["0\n2\n1 0\n", "0\n2\n1 0\n3", "0\n2\n3 0\n1 5\n", "\0\0\0"] {
             std::fs::write(&path, torn).unwrap();
             assert_eq!(LeaderEpochs::load(&location).unwrap(), (LeaderEpochs::default(), false), "{torn:?}");

@@ -25,10 +25,10 @@ pub mod inspect;
 mod kept;
 mod leader_epochs;
 mod log;
+pub mod log_files;
 mod offset_checkpoints;
 mod offset_index;
 mod options;
-pub mod place;
 pub mod producer_snapshot;
 mod producer_state;
 pub mod reader;
@@ -47,17 +47,17 @@ pub use deletions::DeletionQueue;
 pub use directories::LogDirectories;
 pub use directory::{DirectoryError, LogDirectory, METADATA_TOPIC, PlannedLog};
 pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
-pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, room_hint};
+pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_full_hint};
 pub use guard::{DirectoryHealth, GuardedDisk};
 pub use leader_epochs::{EpochEnd, LeaderEpochs};
 pub use log::{
-    Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogHome, ReadSlice, ReadStart,
-    folder_name_for_delete, folder_name_for_future, folder_name_for_stray,
+    Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,
+    dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
-pub use offset_checkpoints::{Checkpoint, LogPoint, OffsetCheckpoints};
+pub use offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 pub use options::LogOptions;
 pub use producer_state::{ActiveProducer, AppendOrigin};
 pub use recovery::{OpenHints, Recovered};
 pub use segment::{ColdSeek, TimestampOffset};
 pub use transaction_index::AbortedTransaction;
-pub use verifications::{Opening, VerificationGuard};
+pub use verifications::{VerificationGuard, VerificationRequest};

@@ -54,7 +54,7 @@ impl Eq for Generation {}
 
 /// The offsets of one log that are checkpointed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogPoint {
+pub struct LogCheckpoint {
     pub partition: TopicPartition,
     /// The log directory.
     pub directory: Arc<PathBuf>,
@@ -70,9 +70,9 @@ pub struct LogPoint {
 
 impl Log {
     #[must_use]
-    pub fn point(&self) -> LogPoint {
+    pub fn checkpoint(&self) -> LogCheckpoint {
         let start = self.log_start_offset();
-        LogPoint {
+        LogCheckpoint {
             partition: self.partition().clone(),
             directory: self.directory(),
             recovery_point: self.recovery_point(),
@@ -109,7 +109,7 @@ impl Checkpoint {
         }
     }
 
-    fn offset(self, point: &LogPoint) -> Option<Offset> {
+    fn offset(self, point: &LogCheckpoint) -> Option<Offset> {
         match self {
             Self::RecoveryPoint => Some(point.recovery_point),
             Self::HighWatermark => Some(point.high_watermark),
@@ -167,7 +167,7 @@ impl OffsetCheckpoints {
         &self,
         disk: &dyn Disk,
         kind: Checkpoint,
-        points: &[LogPoint],
+        points: &[LogCheckpoint],
     ) -> Result<(), StorageError> {
         let mut written = self.written.lock();
         let before = written.get(&kind);
@@ -291,11 +291,11 @@ mod tests {
 
     #[test]
     fn entries_of_recreated_logs_are_removed_with_one_write() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join(RECOVERY_POINT_FILE);
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join(RECOVERY_POINT_FILE);
         fs::write(&file, "0\n4\na 0 5\na 1 6\na 2 7\nb 0 8\n").unwrap();
         let disk = RealDisk::new();
-        let known = OffsetCheckpoints::read(&*disk, folder.path()).unwrap();
+        let known = OffsetCheckpoints::read(&*disk, dir.path()).unwrap();
         let [a0, a1, b0, c0] =
             ["a-0", "a-1", "b-0", "c-0"].map(|id| TopicPartition::from_dir_name(id).unwrap());
         known.forget(&*disk, &[c0.clone(), b0.clone(), a1.clone()]).unwrap();

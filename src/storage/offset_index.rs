@@ -135,9 +135,9 @@ mod tests {
 
     #[test]
     fn a_lookup_never_lands_after_its_target() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        let file = disk.open(&folder.path().join("100.index"), Access::Create).unwrap();
+        let file = disk.open(&dir.path().join("100.index"), Access::Create).unwrap();
         let mut index = OffsetIndex::empty(Offset(100), file).unwrap();
         assert_eq!(index.lookup(Offset(100)).unwrap(), 0);
         for (offset, position) in [(109, 500), (119, 1_000), (i64::from(i32::MAX) + 100, 1_500)] {

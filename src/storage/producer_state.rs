@@ -6,16 +6,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, EndMarker, InflateLimits, Scratch};
+use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, Scratch};
 use klamm_record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::disk::{Access, read_small};
 use super::error::{AppendError, StorageError};
-use super::place::{LogLocation, Suffix};
+use super::log_files::{LogLocation, Suffix};
 use super::producer_snapshot::{self, SnapshotEntry};
 use super::transaction_index::AbortedTransaction;
-use super::verifications::{Opening, VerificationGuard, Verifications};
+use super::verifications::{VerificationGuard, VerificationRequest, Verifications};
 
 /// How many recent batches per producer are retained to detect duplicates.
 pub(super) const BATCHES_MAX: usize = 5;
@@ -56,7 +56,7 @@ impl Marker {
             return None;
         }
         let mut scratch = Scratch::new();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).ok()?;
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).ok()?;
         let record = records.next()?.ok()?;
         let is_abort = match ControlKey::parse(record.key?)?.kind {
             ControlType::Abort => true,
@@ -333,11 +333,11 @@ impl ProducerStateManager {
     /// Returns `None` if the transaction already has records here.
     pub(super) fn begin_verification(
         &mut self,
-        opening: &Opening,
+        request: &VerificationRequest,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, AppendError> {
-        let is_open = self.is_open(opening.producer_id, opening.epoch)?;
-        Ok((!is_open).then(|| self.verifications.begin(opening, now_ms)))
+        let is_open = self.is_open(request.producer_id, request.epoch)?;
+        Ok((!is_open).then(|| self.verifications.begin(request, now_ms)))
     }
 
     /// Checks that the transaction has records here, or was verified with this guard.

@@ -141,9 +141,9 @@ mod tests {
 
     #[test]
     fn only_newer_timestamps_are_added_and_lookups_stay_before_their_target() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        let file = disk.open(&folder.path().join("10.timeindex"), Access::Create).unwrap();
+        let file = disk.open(&dir.path().join("10.timeindex"), Access::Create).unwrap();
         let mut index = TimeIndex::empty(Offset(10), file).unwrap();
         assert_eq!(index.lookup(5).unwrap(), Offset(10));
         for (timestamp_ms, offset) in [(100, 19), (100, 29), (90, 39), (200, 49), (-1, 59)] {

@@ -13,7 +13,7 @@ use std::io::IoSlice;
 use klamm_types::{Offset, ProducerId};
 
 use super::disk::{Access, read_small};
-use super::place::{LogLocation, Suffix};
+use super::log_files::{LogLocation, Suffix};
 
 pub(super) const ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;
@@ -144,12 +144,12 @@ mod tests {
 
     #[test]
     fn entries_have_kafkas_layout_and_survive_a_reload() {
-        let folder = tempfile::tempdir().unwrap();
-        let location = LogLocation::new(crate::disk::RealDisk::new(), folder.path(), &LogOptions::default());
+        let dir = tempfile::tempdir().unwrap();
+        let location = LogLocation::new(crate::disk::RealDisk::new(), dir.path(), &LogOptions::default());
         let mut index = TransactionIndex::load(&location, Offset(0)).unwrap().unwrap();
         index.push(&location, Offset(0), aborted(1, 5)).unwrap();
         index.push(&location, Offset(0), aborted(3, 9)).unwrap();
-        let bytes = std::fs::read(folder.path().join("00000000000000000000.txnindex")).unwrap();
+        let bytes = std::fs::read(dir.path().join("00000000000000000000.txnindex")).unwrap();
         assert_eq!(bytes.len(), 68);
         assert_eq!(bytes[..18], [0, 0, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0, 1]);
         let mut reloaded = TransactionIndex::load(&location, Offset(0)).unwrap().unwrap();

@@ -20,7 +20,7 @@ pub struct VerificationGuard(u64);
 
 /// The first batch of a transaction, as far as verification needs it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Opening {
+pub struct VerificationRequest {
     pub producer_id: ProducerId,
     pub epoch: ProducerEpoch,
     /// The batch's base sequence, or -1 for a coordinator's write.
@@ -45,20 +45,20 @@ pub(super) struct Verifications(BTreeMap<ProducerId, Verification>);
 
 impl Verifications {
     /// Returns the guard of the producer's transaction. Concurrent batches share one guard.
-    pub(super) fn begin(&mut self, opening: &Opening, now_ms: i64) -> VerificationGuard {
-        let verification = self.0.entry(opening.producer_id).or_insert_with(|| Verification {
+    pub(super) fn begin(&mut self, request: &VerificationRequest, now_ms: i64) -> VerificationGuard {
+        let verification = self.0.entry(request.producer_id).or_insert_with(|| Verification {
             guard: VerificationGuard(NEXT_GUARD.fetch_add(1, Ordering::Relaxed)),
             since_ms: now_ms,
-            epoch: opening.epoch,
-            lowest_sequence: opening.sequence,
-            bumps_epoch: opening.bumps_epoch,
+            epoch: request.epoch,
+            lowest_sequence: request.sequence,
+            bumps_epoch: request.bumps_epoch,
         });
-        if opening.epoch > verification.epoch {
-            (verification.epoch, verification.lowest_sequence) = (opening.epoch, opening.sequence);
+        if request.epoch > verification.epoch {
+            (verification.epoch, verification.lowest_sequence) = (request.epoch, request.sequence);
             // A new instance of the producer may use another protocol version.
-            verification.bumps_epoch = opening.bumps_epoch;
-        } else if opening.epoch == verification.epoch {
-            verification.lowest_sequence = verification.lowest_sequence.min(opening.sequence);
+            verification.bumps_epoch = request.bumps_epoch;
+        } else if request.epoch == verification.epoch {
+            verification.lowest_sequence = verification.lowest_sequence.min(request.sequence);
         }
         verification.guard
     }

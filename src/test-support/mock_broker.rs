@@ -18,14 +18,14 @@ use klamm_types::Boxed;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
-pub struct Asked {
+pub struct MockRequest {
     /// The index of the connection, starting at 0.
     pub connection: usize,
     pub header: RequestHeader,
     body: Decoder,
 }
 
-impl Asked {
+impl MockRequest {
     pub fn key(&self) -> ApiKey {
         ApiKey::from_key(self.header.api_key).unwrap()
     }
@@ -34,15 +34,15 @@ impl Asked {
         R::decode(&mut self.body, self.header.api_version).unwrap()
     }
 
-    pub fn answer<M: Message>(&self, response: &M) -> Reply {
+    pub fn answer<M: Message>(&self, response: &M) -> MockResponse {
         let header = &self.header;
         let pieces =
             frame::encode_response(header.correlation_id, self.key(), header.api_version, response).unwrap();
-        Reply::Bytes(frame::join(&pieces).unwrap())
+        MockResponse::Bytes(frame::join(&pieces).unwrap())
     }
 
     /// Responds to ApiVersions like Kafka 4.3.
-    pub fn answer_api_versions(&self) -> Reply {
+    pub fn respond_api_versions(&self) -> MockResponse {
         self.answer(&api_versions())
     }
 }
@@ -65,8 +65,8 @@ const KAFKA_2_4: [i16; 48] = [
 
 /// A single Kafka 2.4 broker with id 1, and topic `t` with one partition. `script` handles everything but ApiVersions
 /// and Metadata.
-pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
-    Fake::dialled(move |asked| match asked.key() {
+pub fn kafka_2_4(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> Arc<dyn Dial> {
+    MockBroker::dialer(move |request| match request.key() {
         ApiKey::ApiVersions => {
             let mut versions = api_versions();
             versions.api_keys.retain_mut(|api| {
@@ -74,7 +74,7 @@ pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc
                 api.max_version = highest.copied().unwrap_or(-1);
                 api.max_version >= api.min_version
             });
-            asked.answer(&versions)
+            request.answer(&versions)
         }
         ApiKey::Metadata => {
             let partition = MetadataResponsePartition { leader_id: 1, ..Default::default() };
@@ -90,7 +90,7 @@ pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc
                 rack: Some("r".into()),
                 ..Default::default()
             };
-            asked.answer(&MetadataResponse {
+            request.answer(&MetadataResponse {
                 brokers: vec![broker],
                 cluster_id: Some("id".into()),
                 controller_id: 1,
@@ -98,29 +98,29 @@ pub fn kafka_2_4(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc
                 ..Default::default()
             })
         }
-        _ => script(asked),
+        _ => script(request),
     })
 }
 
-pub enum Reply {
+pub enum MockResponse {
     Bytes(Bytes),
     Nothing,
     Close,
 }
 
-type Script = dyn Fn(Asked) -> Reply + Send + Sync;
+type Script = dyn Fn(MockRequest) -> MockResponse + Send + Sync;
 
-pub struct Fake {
+pub struct MockBroker {
     script: Arc<Script>,
     connections: AtomicUsize,
 }
 
-impl Fake {
-    pub fn dialled(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
+impl MockBroker {
+    pub fn dialer(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> Arc<dyn Dial> {
         Arc::new(Self::new(script))
     }
 
-    pub fn new(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Self {
+    pub fn new(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> Self {
         Self { script: Arc::new(script), connections: AtomicUsize::new(0) }
     }
 
@@ -133,7 +133,7 @@ impl Fake {
 }
 
 /// Serves connections on the Unix socket `path` until the runtime shuts down.
-pub fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'static) {
+pub fn listen(path: &Path, script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) {
     let listener = UnixListener::bind(path).unwrap();
     let script: Arc<Script> = Arc::new(script);
     tokio::spawn(async move {
@@ -145,7 +145,7 @@ pub fn listen(path: &Path, script: impl Fn(Asked) -> Reply + Send + Sync + 'stat
 }
 
 /// Serves connections on the returned loopback address until the runtime shuts down.
-pub async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> SocketAddr {
+pub async fn listen_tcp(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let (address, script) = (listener.local_addr().unwrap(), Arc::new(script) as Arc<Script>);
     tokio::spawn(async move {
@@ -157,7 +157,7 @@ pub async fn listen_tcp(script: impl Fn(Asked) -> Reply + Send + Sync + 'static)
     address
 }
 
-impl Dial for Fake {
+impl Dial for MockBroker {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
         Box::pin(async { Ok(self.connect()?.into()) })
     }
@@ -171,16 +171,16 @@ async fn serve(connection: usize, mut stream: impl AsyncRead + AsyncWrite + Unpi
         }
         let mut body = Decoder::new(body.into());
         let header = RequestHeader::decode(&mut body).unwrap();
-        match script(Asked { connection, header, body }) {
-            Reply::Bytes(mut bytes) => {
+        match script(MockRequest { connection, header, body }) {
+            MockResponse::Bytes(mut bytes) => {
                 while bytes.has_remaining() {
                     if stream.write_buf(&mut bytes).await.is_err() {
                         return;
                     }
                 }
             }
-            Reply::Nothing => {}
-            Reply::Close => return,
+            MockResponse::Nothing => {}
+            MockResponse::Close => return,
         }
     }
 }

@@ -18,7 +18,7 @@ use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::messages::voters_record::{Voter, VotersRecord};
 use klamm_record::{BatchBuilder, Compression, ControlType};
 use klamm_security::Principal;
-use klamm_security::rights::acl::{Operation, PatternType, Permission, ResourceType};
+use klamm_security::authorization::acl::{Operation, PatternType, Permission, ResourceType};
 use klamm_types::Uuid;
 use tempfile::TempDir;
 use tokio::net::UnixStream;

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use klamm_record::{
-    Batch, BatchBuilder, BatchRef, Codec, Compression, ControlKey, InflateLimits, ProducerState, Rewrite,
-    Scratch, TimestampType, WalkErrorKind, WalkRules, assign_offsets, batches, compress, inflate_to_vec,
-    walk,
+    Batch, BatchBuilder, BatchRef, Codec, Compression, ControlKey, DecompressionLimits, ProducerState,
+    Rewrite, Scratch, TimestampType, ValidationErrorKind, ValidationRules, assign_offsets, batches, compress,
+    decompress_to_vec, validate,
 };
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -62,7 +62,7 @@ fn made_again(batch: BatchRef<'_>) -> Vec<u8> {
         builder = builder.control();
     }
     let owned = Batch::first(&batch.bytes.to_vec().into()).unwrap();
-    for record in owned.records(&InflateLimits::default()).unwrap() {
+    for record in owned.records(&DecompressionLimits::default()).unwrap() {
         let record = record.unwrap();
         builder.append_at(
             (record.offset - header.base_offset) as i32,
@@ -92,7 +92,8 @@ fn what_kafka_wrote_is_what_we_write() {
             Codec::None => assert_eq!(again, batch.bytes, "{} at {}", path.display(), header.base_offset),
             codec => {
                 let plain =
-                    inflate_to_vec(codec, batch.payload(), &InflateLimits::default(), &mut scratch).unwrap();
+                    decompress_to_vec(codec, batch.payload(), &DecompressionLimits::default(), &mut scratch)
+                        .unwrap();
                 assert_eq!(plain, BatchRef::first(&again).unwrap().payload(), "{}", path.display());
             }
         }
@@ -120,8 +121,11 @@ fn lz4_and_snappy_are_framed_as_java_frames_them() {
 #[test]
 fn what_a_producer_sent_to_kafka_walks_here_unchanged() {
     let mut scratch = Scratch::new();
-    let rules =
-        WalkRules { timestamp_after_max_ms: i64::MAX, batch_bytes_max: usize::MAX, ..WalkRules::default() };
+    let rules = ValidationRules {
+        timestamp_after_max_ms: i64::MAX,
+        batch_bytes_max: usize::MAX,
+        ..ValidationRules::default()
+    };
     let mut walked_count = 0;
     each_batch(|path, batch| {
         let from_producer = !path.to_string_lossy().contains("/__")
@@ -129,9 +133,9 @@ fn what_a_producer_sent_to_kafka_walks_here_unchanged() {
             && path.extension().is_some_and(|suffix| suffix == "log");
         let mut bytes = batch.bytes.to_vec();
         assign_offsets(&mut bytes, Offset::ZERO, LeaderEpoch::UNKNOWN);
-        let walked = walk(&bytes, &rules, &mut scratch);
+        let walked = validate(&bytes, &rules, &mut scratch);
         if batch.header.is_control() {
-            assert_eq!(walked.unwrap_err().kind, WalkErrorKind::InvalidRecord);
+            assert_eq!(walked.unwrap_err().kind, ValidationErrorKind::InvalidRecord);
         } else if from_producer && batch.header.timestamp_type() == TimestampType::CreateTime {
             assert_eq!(walked.unwrap().rewrite, Rewrite::None, "{}", path.display());
             walked_count += 1;
@@ -146,7 +150,7 @@ fn every_control_record_of_a_cluster_is_known() {
     each_batch(|_, batch| {
         if batch.header.is_control() {
             let mut scratch = Scratch::new();
-            let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+            let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
             while let Some(record) = records.next() {
                 kinds.push(ControlKey::parse(record.unwrap().key.unwrap()).unwrap().kind.id());
             }

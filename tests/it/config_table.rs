@@ -109,7 +109,9 @@ fn every_row_has_one_sentence_of_its_own() {
         assert!(row.doc.ends_with('.') && row.doc.len() < 140, "{}: {}", row.name, row.doc);
         assert!(row.doc.chars().next().is_some_and(char::is_uppercase), "{}", row.name);
         assert!(seen.insert((row.scope, row.doc)), "{}: said twice", row.name);
-        if let Effect::Waits(words) | Effect::RefusedUntil(words) | Effect::NoEffect(words) = row.effect {
+        if let Effect::NoEffectUntil(words) | Effect::RejectedUntil(words) | Effect::NoEffect(words) =
+            row.effect
+        {
             assert!(!words.is_empty() && !words.ends_with('.'), "{}", row.name);
         }
     }

@@ -12,16 +12,16 @@ use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::produce_request::ProduceRequest;
 use klamm_storage::Disk;
 use klamm_storage::disk::DiskSpace;
-use klamm_test_support::hostile_disk::HostileDisk as MemoryDisk;
+use klamm_test_support::faulty_disk::FaultyDisk as MemoryDisk;
 
 use crate::harness::{Client, TestBroker, batch, name_of, produce_request};
-use crate::storage::hostile::{Faults, HostileDisk};
+use crate::storage::hostile::{Faults, FaultyDisk};
 
 /// A broker on directories that `faults` rules over.
 async fn broker(dirs: usize) -> (TestBroker, Arc<Faults>) {
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     let faults = Arc::clone(&disk.faults);
-    let wrap = move |_| Arc::<HostileDisk>::clone(&disk) as Arc<dyn Disk>;
+    let wrap = move |_| Arc::<FaultyDisk>::clone(&disk) as Arc<dyn Disk>;
     (TestBroker::on(dirs, &[], wrap).await, faults)
 }
 

@@ -13,10 +13,11 @@ use klamm_protocol::messages::delete_records_request::{
 };
 use klamm_record::{BatchBuilder, Compression, assign_offsets};
 use klamm_replication::{
-    Acks, Durability, LogOffsets, Partition, PartitionError, Position, Sent, Surroundings, Taken,
+    Acks, Durability, FetchPosition, FetchedData, FollowerAppend, LogOffsets, Partition, PartitionError,
+    ReplicaContext,
 };
 use klamm_storage::checkpoint::parse_offsets;
-use klamm_storage::{Checkpoint, Disk as _, FileKind, Log, LogHome, LogOptions, RealDisk};
+use klamm_storage::{Checkpoint, Disk as _, FileKind, Log, LogDirContext, LogOptions, RealDisk};
 use klamm_types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
 
 use crate::harness::{self, TestBroker, name_of};
@@ -27,7 +28,7 @@ const NOW_MS: i64 = 1_800_000_000_000;
 /// The replica of node 1, with segments of a few batches.
 struct Replica {
     partition: Arc<Partition>,
-    surroundings: Arc<Surroundings>,
+    surroundings: Arc<ReplicaContext>,
     _folder: tempfile::TempDir,
 }
 
@@ -36,9 +37,9 @@ impl Replica {
         let folder = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let options = LogOptions { segment_bytes: 500, ..LogOptions::default() };
-        let home = LogHome::new(RealDisk::new());
+        let home = LogDirContext::new(RealDisk::new());
         let log = Log::create(&home, &folder.path().join("t-0"), id.clone(), None, options, NOW_MS).unwrap();
-        let surroundings = Arc::new(Surroundings::new(BrokerId(1), ManualClock::new(NOW_MS)));
+        let surroundings = Arc::new(ReplicaContext::new(BrokerId(1), ManualClock::new(NOW_MS)));
         // Nobody waits there: the test looks into it.
         surroundings.flushes().close();
         let config = Arc::new(TopicConfig::default());
@@ -54,10 +55,10 @@ impl Replica {
             leader_epoch,
             ..PartitionRegistration::default()
         };
-        assert!(self.partition.assume(&registration));
+        assert!(self.partition.become_leader_or_follower(&registration));
     }
 
-    fn position(&self) -> Position {
+    fn position(&self) -> FetchPosition {
         self.partition.position().unwrap()
     }
 
@@ -66,13 +67,13 @@ impl Replica {
         let asked = self.position();
         let mut bytes = batch().to_vec();
         assign_offsets(&mut bytes, asked.fetch_offset, asked.leader_epoch);
-        let sent = Sent { bytes: &bytes, high_watermark: Offset(0), log_start_offset: Offset(0) };
+        let sent = FetchedData { bytes: &bytes, high_watermark: Offset(0), log_start_offset: Offset(0) };
         let taken = self.partition.append_fetched(&asked, &sent, NOW_MS).unwrap();
-        assert!(matches!(taken, Taken::Done { bytes: 1.., .. }));
+        assert!(matches!(taken, FollowerAppend::Done { bytes: 1.., .. }));
     }
 
     fn segments(&self) -> usize {
-        self.partition.with_log_anyway(|log| log.segment_count())
+        self.partition.with_log_unchecked(|log| log.segment_count())
     }
 }
 
@@ -97,7 +98,7 @@ fn every_closed_segment_is_flushed_soon_whoever_appended() {
         }
         let asked = replica.surroundings.flushes().next().expect("it asks for a flush");
         asked.flush().unwrap();
-        let point = replica.partition.with_log_anyway(|log| (log.recovery_point(), log.log_end_offset()));
+        let point = replica.partition.with_log_unchecked(|log| (log.recovery_point(), log.log_end_offset()));
         assert_eq!(point.0, point.1);
         assert!(replica.surroundings.flushes().next().is_none(), "it has asked once");
     }
@@ -115,7 +116,7 @@ fn nothing_counts_as_committed_once_leadership_has_left_and_come_back() {
     replica.partition.resume_within(&replica.position(), &nothing, NOW_MS).unwrap();
     replica.fetch();
     let asked = replica.position();
-    let committed = Sent { bytes: &[], high_watermark: Offset(1), log_start_offset: Offset(0) };
+    let committed = FetchedData { bytes: &[], high_watermark: Offset(1), log_start_offset: Offset(0) };
     replica.partition.append_fetched(&asked, &committed, NOW_MS).unwrap();
     replica.assume(1, 3);
     let now = Durability { leader_epoch: replica.partition.leader_epoch(), ..accepted.durability };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use klamm_config::GroupSettings;
-use klamm_coordinator::{Answer, Asked, Client, Now, Request, Shard, Surroundings, Token};
+use klamm_coordinator::{Client, ClientRequest, Now, Request, Response, Shard, StepContext, Token};
 use klamm_metadata::Image;
 use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
@@ -24,7 +24,7 @@ struct Coordinator {
     settings: GroupSettings,
     now_ms: i64,
     token: u64,
-    answers: Vec<(Token, Answer)>,
+    answers: Vec<(Token, Response)>,
 }
 
 impl Coordinator {
@@ -50,7 +50,7 @@ impl Coordinator {
             ..ConsumerGroupHeartbeatRequest::default()
         };
         match self.ask(1, Request::ConsumerGroupHeartbeat(request)) {
-            Some(Answer::ConsumerGroupHeartbeat(response)) if response.error_code == 0 => {
+            Some(Response::ConsumerGroupHeartbeat(response)) if response.error_code == 0 => {
                 response.member_epoch
             }
             other => panic!("{other:?}"),
@@ -58,30 +58,30 @@ impl Coordinator {
     }
 
     /// The answer, if it comes at once.
-    fn ask(&mut self, version: i16, request: Request) -> Option<Answer> {
+    fn ask(&mut self, version: i16, request: Request) -> Option<Response> {
         self.now_ms += 1;
         let client = Client { id: "consumer-group-1".into(), host: "/127.0.0.1".into(), ..Client::default() };
         self.token += 1;
-        let asked = Asked { token: Token(self.token), client, version, request };
-        let answered = self.call(|shard, around| shard.handle(around, asked).answers);
+        let asked = ClientRequest { token: Token(self.token), client, version, request };
+        let answered = self.call(|shard, around| shard.handle(around, asked).responses);
         self.answers.extend(answered);
         // A rebalance that waits for nobody ends with the clock's next look.
         while let Some(effects) = self.call(Shard::tick) {
-            self.answers.extend(effects.answers);
+            self.answers.extend(effects.responses);
         }
         let at = self.answers.iter().position(|(token, _)| *token == Token(self.token))?;
         Some(self.answers.swap_remove(at).1)
     }
 
-    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> R) -> R {
+    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, StepContext<'_>) -> R) -> R {
         let id = Uuid(u128::from(self.token).to_be_bytes());
-        let mut draw_id = || id;
-        let around = Surroundings {
+        let mut generate_id = || id;
+        let around = StepContext {
             now: Now { wall_ms: self.now_ms, timer_ms: self.now_ms },
             image: &self.image,
             settings: &self.settings,
             record_bytes_max: 1 << 20,
-            draw_id: &mut draw_id,
+            generate_id: &mut generate_id,
         };
         act(&mut self.shard, around)
     }
@@ -104,7 +104,7 @@ impl Coordinator {
             protocols: protocols.to_vec(),
             ..JoinGroupRequest::default()
         };
-        let Some(Answer::JoinGroup(joined)) = self.ask(3, Request::JoinGroup(request)) else {
+        let Some(Response::JoinGroup(joined)) = self.ask(3, Request::JoinGroup(request)) else {
             panic!("it waits for nobody")
         };
         let given = SyncGroupRequestAssignment {
@@ -120,7 +120,7 @@ impl Coordinator {
             ..SyncGroupRequest::default()
         };
         let synced = self.ask(3, Request::SyncGroup(request));
-        assert!(matches!(synced, Some(Answer::SyncGroup(synced)) if synced.error_code == 0));
+        assert!(matches!(synced, Some(Response::SyncGroup(synced)) if synced.error_code == 0));
     }
 }
 

@@ -15,7 +15,7 @@ use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, Fetc
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::PartitionProduceResponse;
 use klamm_protocol::{Decoder, ErrorCode, Records, Request, Str};
-use klamm_record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
+use klamm_record::{BatchBuilder, Compression, DecompressionLimits, ProducerState, Scratch, batches};
 use klamm_security::Principal;
 use klamm_storage::{Disk, RealDisk};
 use klamm_types::{ProducerEpoch, ProducerId, Uuid};
@@ -180,7 +180,7 @@ impl Client {
             for batch in batches(bytes).map_while(Result::ok) {
                 batch.check_crc().unwrap();
                 let mut scratch = Scratch::default();
-                let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+                let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
                 while let Some(record) = records.next() {
                     let record = record.unwrap();
                     if record.offset.0 >= fetch_offset {

@@ -115,7 +115,7 @@ async fn users_that_a_directory_was_formatted_with_are_there_from_its_first_star
         FeatureLevelRecord { name: "metadata.version".into(), feature_level: 30, ..Default::default() };
     let password = UserScramCredentialRecord { name: "u".into(), mechanism: 1, ..Default::default() };
     let head =
-        SnapshotHead { id: SnapshotId::FORMATTED, last_contained_timestamp_ms: 1, now_ms: 1, voters: None };
+        SnapshotHead { id: SnapshotId::BOOTSTRAP, last_contained_timestamp_ms: 1, now_ms: 1, voters: None };
     let mut formatted = SnapshotWriter::new(&head, 30).unwrap();
     formatted.append(&feature.into()).unwrap();
     formatted.append(&password.into()).unwrap();

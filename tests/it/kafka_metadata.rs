@@ -11,9 +11,9 @@ use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerError, ControllerOptions};
 use klamm_metadata::{ConfigResource, Image, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::remove_access_control_entry_record::RemoveAccessControlEntryRecord;
-use klamm_record::{Batch, BatchBuilder, Compression, InflateLimits};
+use klamm_record::{Batch, BatchBuilder, Compression, DecompressionLimits};
 use klamm_storage::checkpoint::MetaProperties;
-use klamm_storage::{LogHome, RealDisk};
+use klamm_storage::{LogDirContext, RealDisk};
 use klamm_types::{LeaderEpoch, ManualClock, Offset};
 
 const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
@@ -83,7 +83,7 @@ fn start(directory: &Path) -> Result<Controller, ControllerError> {
     let meta = MetaProperties::parse(&fs::read(directory.join("meta.properties")).unwrap()).unwrap();
     let directory_id = meta.directory_id.unwrap();
     Controller::start(ControllerOptions {
-        home: LogHome::new(RealDisk::new()),
+        home: LogDirContext::new(RealDisk::new()),
         metadata_dir: directory.to_owned(),
         metadata_dir_id: directory_id,
         log_dir_ids: vec![directory_id],
@@ -105,7 +105,7 @@ pub fn values(file: &Path) -> Vec<Bytes> {
     while !bytes.is_empty() {
         let batch = Batch::first(&bytes).unwrap();
         if !batch.header.is_control() {
-            let records = batch.records(&InflateLimits::default()).unwrap();
+            let records = batch.records(&DecompressionLimits::default()).unwrap();
             values.extend(records.map(|record| record.unwrap().value.unwrap()));
         }
         bytes = bytes.slice(batch.bytes.len()..);

@@ -13,7 +13,7 @@ use klamm_client::{
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::{Records, Str};
-use klamm_record::{InflateLimits, Scratch, batches};
+use klamm_record::{DecompressionLimits, Scratch, batches};
 use klamm_types::{TopicName, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -98,7 +98,7 @@ impl Sending {
                 self.sent += 1;
             }
             self.producer.send_open();
-            self.producer.room().await;
+            self.producer.wait_for_capacity().await;
             self.note_deliveries();
         }
     }
@@ -165,7 +165,7 @@ fn values(records: Option<&Records>) -> Vec<(i64, u64)> {
     for batch in batches(bytes) {
         let batch = batch.unwrap();
         batch.check_crc().unwrap();
-        let mut reader = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut reader = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         while let Some(record) = reader.next() {
             let record = record.unwrap();
             let value = std::str::from_utf8(record.value.unwrap()).unwrap().parse().unwrap();

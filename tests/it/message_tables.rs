@@ -8,7 +8,7 @@ mod names;
 #[path = "../../src/protocol/build/table.rs"]
 mod table;
 
-use table::{Holds, Scalar};
+use table::{FieldType, Scalar};
 
 fn error(text: &str) -> String {
     match table::read("topics", text) {
@@ -25,13 +25,13 @@ fn fields_know_their_struct_versions_and_tag() {
     let [message] = messages.as_slice() else { panic!("one message") };
     assert_eq!((message.name.as_str(), message.key, message.flexible_from), ("ThingRequest", 7, 4));
     let [things, extra] = message.fields.as_slice() else { panic!("two fields") };
-    assert!(things.holds == Holds::StructArray("Thing".to_owned()));
+    assert!(things.holds == FieldType::StructArray("Thing".to_owned()));
     assert_eq!((things.versions.lowest, things.versions.highest), (2, 5));
     assert_eq!((things.nullable.lowest, things.nullable.highest), (3, 5));
     assert_eq!((extra.tag, extra.ignorable), (Some(3), true));
     // A field of versions that are gone is gone.
     let [name] = message.structs["Thing"].fields.as_slice() else { panic!("one field") };
-    assert!(name.holds == Holds::Scalar(Scalar::String));
+    assert!(name.holds == FieldType::Scalar(Scalar::String));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Stdio};
 
-use klamm_client::{Bootstrap, ClientOptions, Cluster, Committed, Group, Identity};
+use klamm_client::{Bootstrap, ClientOptions, Cluster, Committed, ConsumerGroupMetadata, Group};
 use klamm_types::{TopicName, TopicPartition};
 
 use crate::serving::{Serving, klamm, run};
@@ -144,7 +144,10 @@ fn commit(broker: &Serving, offset: i64) {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let committed = Committed { offset, leader_epoch: -1, ..Default::default() };
         let offsets = BTreeMap::from([(partition, committed)]);
-        Group::new(&cluster, "g").commit(&Identity::default(), &offsets, &BTreeMap::new()).await.unwrap()
+        Group::new(&cluster, "g")
+            .commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new())
+            .await
+            .unwrap()
     });
     assert!(outcomes.into_values().eq([klamm_protocol::ErrorCode::None]));
 }

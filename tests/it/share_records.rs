@@ -10,7 +10,8 @@ use klamm_protocol::messages::share_fetch_request::{
 use klamm_protocol::messages::share_fetch_response::ShareFetchResponse;
 use klamm_protocol::messages::{find_coordinator_request as find, share_acknowledge_request as acknowledge};
 use klamm_record::{
-    Batch, BatchBuilder, Codec, Compression, HeaderRef, InflateLimits, NOT_BEFORE_HEADER, Record, batches,
+    Batch, BatchBuilder, Codec, Compression, DecompressionLimits, HeaderRef, NOT_BEFORE_HEADER, Record,
+    batches,
 };
 use klamm_types::Uuid;
 
@@ -116,7 +117,10 @@ impl Member {
         let records = batches(&bytes).flat_map(|batch| {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            Batch::first(&bytes.slice_ref(batch.bytes)).unwrap().records(&InflateLimits::default()).unwrap()
+            Batch::first(&bytes.slice_ref(batch.bytes))
+                .unwrap()
+                .records(&DecompressionLimits::default())
+                .unwrap()
         });
         let acquired =
             data.acquired_records.iter().map(|it| (it.first_offset, it.last_offset, it.delivery_count));

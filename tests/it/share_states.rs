@@ -1,7 +1,7 @@
 //! The share coordinator over a socket, as other brokers ask it.
 
 use klamm_coordinator::share::DeliveryState::{self, Acknowledged, Archived, Available};
-use klamm_coordinator::share::state::{Place, State, StateApi};
+use klamm_coordinator::share::state::{State, StateApi, TopicIdPartition};
 use klamm_coordinator::share::{DelayMark, Progress, StateBatch};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::delete_share_group_state_request::DeleteShareGroupStateRequest as Delete;
@@ -28,10 +28,18 @@ const STATE_EPOCH: i32 = 5;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-async fn ask<A: StateApi>(client: &mut Client, place: Place, state: State) -> Result<State, ErrorCode> {
-    let request = A::asking(GROUP, vec![(place, state)]);
+async fn ask<A: StateApi>(
+    client: &mut Client,
+    place: TopicIdPartition,
+    state: State,
+) -> Result<State, ErrorCode> {
+    let request = A::build_request(GROUP, vec![(place, state)]);
     loop {
-        match A::answered(&client.ask_latest(&request).await).remove(0).1.map_err(|refusal| refusal.code()) {
+        match A::response_entries(&client.ask_latest(&request).await)
+            .remove(0)
+            .1
+            .map_err(|refusal| refusal.code())
+        {
             Err(ErrorCode::CoordinatorLoadInProgress) => {}
             answer => return answer,
         }
@@ -42,7 +50,7 @@ async fn ask<A: StateApi>(client: &mut Client, place: Place, state: State) -> Re
 struct Scene {
     broker: TestBroker,
     client: Client,
-    place: Place,
+    place: TopicIdPartition,
 }
 
 impl Scene {
@@ -214,8 +222,8 @@ async fn only_version_1_has_the_count_of_finished_records() {
         let mut state = written(start, &[]);
         state.progress.complete_count = 6;
         let asked = vec![(scene.place, state)];
-        scene.client.ask(write, &Write::asking(GROUP, asked.clone())).await;
-        let response = scene.client.ask(summarize, &Summarize::asking(GROUP, asked)).await;
+        scene.client.ask(write, &Write::build_request(GROUP, asked.clone())).await;
+        let response = scene.client.ask(summarize, &Summarize::build_request(GROUP, asked)).await;
         let summary = &response.results[0].partitions[0];
         assert_eq!((summary.start_offset, summary.delivery_complete_count), (start, count));
     }

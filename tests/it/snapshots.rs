@@ -14,7 +14,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
-use klamm_storage::{LogHome, RealDisk};
+use klamm_storage::{LogDirContext, RealDisk};
 use klamm_types::{ManualClock, Uuid};
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -38,7 +38,7 @@ impl Node {
     fn try_start(&self) -> Result<Controller, ControllerError> {
         let layers = Layers { flags: self.settings.clone(), ..Layers::default() };
         Controller::start(ControllerOptions {
-            home: LogHome::new(RealDisk::new()),
+            home: LogDirContext::new(RealDisk::new()),
             metadata_dir: self.directory.path().to_owned(),
             metadata_dir_id: Uuid([7; 16]),
             log_dir_ids: vec![Uuid([7; 16])],

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_config::{KeyStore, Password, ServerCheck, Source, TlsSettings, TrustStore};
+use klamm_config::{KeyStore, Password, ServerVerification, Source, TlsSettings, TrustStore};
 use klamm_net::http::{Question, Url};
 use klamm_net::tls::{Authority, TlsClient};
 use klamm_storage::checkpoint::CLEAN_SHUTDOWN_FILE;
@@ -133,8 +133,12 @@ impl Client {
         });
         let trust_store =
             Some(TrustStore { certificates: Source::File(authority.to_owned()), password: None });
-        let settings =
-            TlsSettings { key_store, trust_store, server_check: ServerCheck::Name, ..Default::default() };
+        let settings = TlsSettings {
+            key_store,
+            trust_store,
+            server_check: ServerVerification::Name,
+            ..Default::default()
+        };
         Self {
             tls: Some(Arc::new(TlsClient::new(&settings, &|path| fs::read(path)).unwrap())),
             ..self.clone()

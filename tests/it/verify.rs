@@ -637,7 +637,7 @@ fn a_repair_of_random_damage_never_loses_a_sound_batch() {
         let after = sound_batches(&root);
         assert!(sound.iter().all(|batch| after.contains(batch)), "{said}");
         let left = damage(&check(&root));
-        let is_known = |finding: &Finding| !finding.remedy.mends();
+        let is_known = |finding: &Finding| !finding.remedy.is_repairable();
         assert!(left.iter().all(is_known), "{}\n{said}", lines(&left));
     }
 }

@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
-use klamm_security::rights::acl::{ANYBODY, PatternFilter};
-use klamm_security::rights::{AclFilter, Operation};
+use klamm_security::authorization::acl::{PatternFilter, WILDCARD_PRINCIPAL};
+use klamm_security::authorization::{AclFilter, Operation};
 use serde_json::{Value, json};
 
 use super::decision::{Decision, Evaluator};
@@ -142,7 +142,7 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
         report_host_specific(host_specific, output);
         let may_all = checks.iter().all(|check| check.decision.allows());
         if !may_all && !knows_super_users {
-            output.say(
+            output.info(
                 "super users (super.users) are authorized regardless of ACLs; the list of super users is not \
                  available here",
             );
@@ -154,7 +154,7 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
 /// Says which entries hold for some addresses alone, and were not asked about.
 fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
     for entry in entries.collect::<BTreeSet<_>>() {
-        output.say(format_args!("not evaluated without '--host ADDRESS': {entry}"));
+        output.info(format_args!("not evaluated without '--host ADDRESS': {entry}"));
     }
 }
 
@@ -162,7 +162,8 @@ fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &m
 pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (who, options) = (&*args.who.0, &args.options);
     block_on(0, async {
-        let filters = [who, ANYBODY].map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY });
+        let filters =
+            [who, WILDCARD_PRINCIPAL].map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY });
         let (entries, authorizer) = with_authorizer(&options.connection, &filters, output).await?;
         let is_super_user = authorizer.is_some_and(|it| it.super_users.contains(who));
         let evaluator = Evaluator::new(&entries, options.host);
@@ -194,10 +195,10 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         output.table(&table)?;
         if entries.is_empty() {
-            output.say(format_args!("no ACL applies to {who}"));
+            output.info(format_args!("no ACL applies to {who}"));
         }
         if is_super_user {
-            output.say(format_args!(
+            output.info(format_args!(
                 "{who} is a super user (super.users) and is authorized for everything, regardless of ACLs"
             ));
         }

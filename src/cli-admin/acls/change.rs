@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_security::rights::acl::{ANY, Permission};
-use klamm_security::rights::{AclFilter, Operation, ResourceType, check_range};
+use klamm_security::authorization::acl::{ANY, Permission};
+use klamm_security::authorization::{AclFilter, Operation, ResourceType, check_range};
 
 use super::decision::{Decision, Evaluator};
 use super::entry::Entry;
@@ -168,8 +168,8 @@ fn add(
             let is_new = new.contains(&entry);
             match (args.json, is_new) {
                 (true, _) => output.json(&entry.json(Some(("added", is_new))))?,
-                (false, true) => output.say(format_args!("added: {entry}")),
-                (false, false) => output.say(format_args!("already exists: {entry}")),
+                (false, true) => output.info(format_args!("added: {entry}")),
+                (false, false) => output.info(format_args!("already exists: {entry}")),
             }
         }
         all.extend(entries.iter().cloned());
@@ -179,10 +179,10 @@ fn add(
         if terms.iter().any(is_member)
             && entries.iter().all(|entry| entry.resource.kind != ResourceType::Group)
         {
-            output.say("consumers in a group also need permission on the group: add 'group:NAME'");
+            output.info("consumers in a group also need permission on the group: add 'group:NAME'");
         }
         if matches!(args.connection.target()?, Target::Dir(_)) {
-            output.say(
+            output.info(
                 "from its next start, a broker on this directory allows only what ACLs allow; start it with '--set \
                  super.users=User:NAME' to configure a super user",
             );
@@ -260,17 +260,17 @@ pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<E
         for entry in &selected {
             match (args.json, executes) {
                 (true, _) => output.json(&entry.json(Some(("removed", executes))))?,
-                (false, true) => output.say(format_args!("removed: {entry}")),
+                (false, true) => output.info(format_args!("removed: {entry}")),
                 (false, false) => output.line(format_args!("would remove: {entry}"))?,
             }
         }
         match (selected.is_empty(), executes) {
-            (true, _) => output.say("nothing to do: no matching ACL"),
-            (false, false) => output.say("nothing was removed: add --execute to remove"),
+            (true, _) => output.info("nothing to do: no matching ACL"),
+            (false, false) => output.info("nothing was removed: add --execute to remove"),
             (false, true) => {}
         }
         if !denials.is_empty() {
-            output.say(match denials.len() {
+            output.info(match denials.len() {
                 1 => "1 matching deny ACL remains: --denials removes it too".to_owned(),
                 count => format!("{count} matching deny ACLs remain: --denials removes them too"),
             });

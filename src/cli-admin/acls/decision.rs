@@ -3,8 +3,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use klamm_security::rights::acl::{ANY, ANYBODY, PatternFilter, Permission};
-use klamm_security::rights::{AclFilter, AclIndex, Asker, Authorizer, Operation, Rule};
+use klamm_security::authorization::acl::{ANY, PatternFilter, Permission, WILDCARD_PRINCIPAL};
+use klamm_security::authorization::{AclFilter, AclIndex, Authorizer, Operation, Requester, Rule};
 
 use super::entry::Entry;
 use super::requests::Entries;
@@ -48,9 +48,9 @@ impl<'e> Evaluator<'e> {
 
     pub(super) fn decide(&self, who: &str, operation: Operation, resource: &Resource) -> Decision {
         let host = self.host.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
-        let asker = Asker { principal: who.to_owned(), host };
+        let requester = Requester { principal: who.to_owned(), host };
         let name = resource.example();
-        match self.authorizer.decide(&self.index, &asker, operation, (resource.kind, &name)) {
+        match self.authorizer.authorize(&self.index, &requester, operation, (resource.kind, &name)) {
             Rule::Entry(acl) => Decision::By(Entry::from(&acl)),
             Rule::SuperUser => Decision::SuperUser,
             // Without the asker's address some entries are not in the index, and the resource has them all the same.
@@ -70,7 +70,7 @@ impl<'e> Evaluator<'e> {
     ) -> impl Iterator<Item = &'e Entry> {
         let is_open = self.host.is_none();
         self.about(resource).filter(move |entry| {
-            let names = entry.principal == who || entry.principal == ANYBODY;
+            let names = entry.principal == who || entry.principal == WILDCARD_PRINCIPAL;
             is_open && names && entry.host != ANY && entry.acl().covers(operation)
         })
     }

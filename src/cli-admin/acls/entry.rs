@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use klamm_security::rights::acl::{ANY, Permission};
-use klamm_security::rights::{Acl, Operation};
+use klamm_security::authorization::acl::{ANY, Permission};
+use klamm_security::authorization::{Acl, Operation};
 use serde_json::{Value, json};
 
 use super::syntax::{Resource, word};

@@ -1,8 +1,8 @@
 //! Which entries a command is about: `anna`, `topic:orders`, `anna read,write topic:orders`.
 
 use klamm_cli_base::exit::usage;
-use klamm_security::rights::acl::ANYBODY;
-use klamm_security::rights::{AclFilter, ResourceType};
+use klamm_security::authorization::acl::WILDCARD_PRINCIPAL;
+use klamm_security::authorization::{AclFilter, ResourceType};
 
 use super::entry::Entry;
 use super::syntax::{Access, Principal, Resource, Term, unknown};
@@ -51,7 +51,7 @@ impl EntryFilter {
         let mut filters: Vec<AclFilter<'_>> =
             self.resources.iter().map(Resource::matching_filter).chain(kinds).collect();
         if filters.is_empty() {
-            let people = self.who.iter().flat_map(|who| [&*who.0, ANYBODY]);
+            let people = self.who.iter().flat_map(|who| [&*who.0, WILDCARD_PRINCIPAL]);
             filters.extend(people.map(|who| AclFilter { principal: Some(who), ..AclFilter::EVERY }));
         }
         if filters.is_empty() {
@@ -83,8 +83,8 @@ impl EntryFilter {
 
 #[cfg(test)]
 mod tests {
-    use klamm_security::rights::acl::{ANY, PatternType, Permission};
-    use klamm_security::rights::{Acl, Operation};
+    use klamm_security::authorization::acl::{ANY, PatternType, Permission};
+    use klamm_security::authorization::{Acl, Operation};
 
     use super::*;
 

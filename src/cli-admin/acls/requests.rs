@@ -15,8 +15,8 @@ use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcls
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_security::rights::acl::{PatternType, Permission};
-use klamm_security::rights::{AclFilter, Authorizer, Operation, ResourceType};
+use klamm_security::authorization::acl::{PatternType, Permission};
+use klamm_security::authorization::{AclFilter, Authorizer, Operation, ResourceType};
 
 use super::entry::Entry;
 use super::syntax::Resource;

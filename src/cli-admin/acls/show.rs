@@ -53,7 +53,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
         }
         output.table(&table)?;
         if entries.is_empty() && !args.json {
-            output.say(if args.terms.is_empty() { "no ACLs" } else { "no matching ACLs" });
+            output.info(if args.terms.is_empty() { "no ACLs" } else { "no matching ACLs" });
         }
         Ok(Exit::Done)
     })

@@ -6,9 +6,9 @@ use std::str::FromStr;
 use Operation::{Create, Describe, Read, Write};
 use klamm_cli_base::exit::usage;
 use klamm_config::suggest;
+use klamm_security::authorization::acl::{ANY, CLUSTER_NAME, PatternType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_security::principal::USER;
-use klamm_security::rights::acl::{ANY, CLUSTER_NAME, PatternType};
-use klamm_security::rights::{Operation, ResourceType};
 
 /// A principal, `User:anna`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use klamm_client::{
-    Address, Approach, Arrival, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, Obstacle, Step,
+    Address, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, ConnectionCheck, FailedStep,
+    ReachedBroker, Step,
 };
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
@@ -18,14 +19,14 @@ pub(super) async fn check_bootstrap(
     address: &Address,
     options: &ClientOptions,
     report: &mut Report<'_>,
-) -> anyhow::Result<Option<Arrival>> {
-    let approach = Approach::to(address, options).await;
-    for taken in &approach.taken {
-        report.add(&Finding::ok(taken.step.to_string(), &taken.found))?;
+) -> anyhow::Result<Option<ReachedBroker>> {
+    let approach = ConnectionCheck::run(address, options).await;
+    for passed in &approach.passed {
+        report.add(&Finding::ok(passed.step.to_string(), &passed.found))?;
     }
     match approach.end {
         Ok(arrival) => Ok(Some(arrival)),
-        Err(Obstacle { step, why }) => {
+        Err(FailedStep { step, why }) => {
             let remedy = match step {
                 Step::Name => {
                     Some("check the host name and this machine's name resolution (DNS, /etc/hosts)")
@@ -52,13 +53,14 @@ pub(super) async fn check_brokers(
         let (id, address, options) = (*id, broker.address.clone(), options.clone());
         approaches.spawn(async move {
             let approach = match &address {
-                Some(address) => Some(Approach::to(address, &options).await),
+                Some(address) => Some(ConnectionCheck::run(address, &options).await),
                 None => None,
             };
             (id, approach)
         });
     }
-    let mut ends: BTreeMap<BrokerId, Option<Approach>> = approaches.join_all().await.into_iter().collect();
+    let mut ends: BTreeMap<BrokerId, Option<ConnectionCheck>> =
+        approaches.join_all().await.into_iter().collect();
     let mut reached = ReachableBrokers::new();
     for (id, broker) in &cluster.brokers {
         let end = ends.remove(id).flatten().map(|approach| approach.end);
@@ -77,7 +79,7 @@ pub(super) async fn check_brokers(
 fn evaluate(
     id: BrokerId,
     broker: &BrokerMetadata,
-    end: Option<Result<Option<&str>, &Obstacle>>,
+    end: Option<Result<Option<&str>, &FailedStep>>,
     cluster_id: Option<&str>,
 ) -> Finding {
     let step = format!("broker {id}");
@@ -91,12 +93,12 @@ fn evaluate(
             let other = other.unwrap_or("without an id");
             format!("{address} leads to another cluster, {other}")
         }
-        Some(Err(Obstacle { step: Step::Name | Step::Port, why })) => match why.starts_with(&address) {
+        Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => match why.starts_with(&address) {
             true => why.clone(),
             false => format!("{address}: {why}"),
         },
         // From there on the address is right, and something else is wrong.
-        Some(Err(Obstacle { step: at, why })) => {
+        Some(Err(FailedStep { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);
         }
         None => format!("{address} is not a valid address"),
@@ -118,7 +120,7 @@ mod tests {
         let broker =
             BrokerMetadata { host: "kafka2".to_owned(), port: 9092, address: Some(address), rack: None };
         let obstacles =
-            [Step::Name, Step::Port, Step::Tls].map(|step| Obstacle { step, why: "no".to_owned() });
+            [Step::Name, Step::Port, Step::Tls].map(|step| FailedStep { step, why: "no".to_owned() });
         let judged = |end| evaluate(BrokerId(2), &broker, end, Some("c"));
         assert_eq!(judged(Some(Ok(Some("c")))), Finding::ok("broker 2", "kafka2:9092"));
         let elsewhere = judged(Some(Ok(Some("d"))));

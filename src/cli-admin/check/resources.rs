@@ -9,7 +9,7 @@ use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::MetadataResponseTopic;
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::BrokerId;
 
 use super::connect::ReachableBrokers;

@@ -62,17 +62,17 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let (selected, complete) = needing_election(args, &metadata, output);
         if selected.is_empty() {
             if complete {
-                output.say("no partition needs a new leader");
+                output.info("no partition needs a new leader");
             }
             return Ok(Exit::failed_if(!complete));
         }
         if args.unclean && !args.execute {
             for partition in &selected {
-                output.say(format_args!(
+                output.info(format_args!(
                     "{partition} would be led by a replica that may lack acknowledged records"
                 ));
             }
-            output.say("nothing was changed; add --execute to apply it");
+            output.info("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
         }
         let request = request(args, &selected);
@@ -141,7 +141,7 @@ fn report(args: &Args, response: &ElectLeadersResponse, output: &mut Output) -> 
         }
     }
     if !args.json {
-        output.say(format_args!("elected a new leader for {}", plural(elected, "partition")));
+        output.info(format_args!("elected a new leader for {}", plural(elected, "partition")));
     }
     Ok(failed)
 }

@@ -217,11 +217,11 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             } else {
                 let before = known.get(name).map_or(0, |feature| feature.level);
                 let verb = if args.execute { "is" } else { "would be" };
-                output.say(format_args!("{name} {verb} at level {level} (was {before})"));
+                output.info(format_args!("{name} {verb} at level {level} (was {before})"));
             }
         }
         if !args.execute {
-            output.say("nothing was changed; add --execute to apply it");
+            output.info("nothing was changed; add --execute to apply it");
         }
         Ok(Exit::Done)
     })

@@ -135,7 +135,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         output.table(&table)?;
         if !args.json {
-            output.say(format_args!("cluster {cluster_id}"));
+            output.info(format_args!("cluster {cluster_id}"));
         }
         let is_any_fenced = registered.values().any(|broker| broker.is_fenced);
         Ok(if args.fail_if_fenced && is_any_fenced { Exit::Condition } else { Exit::Done })
@@ -187,9 +187,9 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
             let object = json!({ "broker": id, "replicas": replicas, "unregistered": args.execute });
             output.json(&object)?;
         } else if args.execute {
-            output.say(format_args!("broker {id} is unregistered"));
+            output.info(format_args!("broker {id} is unregistered"));
         } else {
-            output.say(format_args!("broker {id} would be unregistered; add --execute to do it"));
+            output.info(format_args!("broker {id} would be unregistered; add --execute to do it"));
         }
         Ok(Exit::Done)
     })

@@ -257,7 +257,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.table(&table)?;
         if !args.json {
             let leader = quorum.leader().map_or_else(|| "no node".to_owned(), |leader| leader.id.to_string());
-            output.say(format_args!(
+            output.info(format_args!(
                 "{leader} is the leader in epoch {}; the high watermark is {}",
                 quorum.leader_epoch, quorum.high_watermark
             ));
@@ -361,7 +361,7 @@ fn report_change(
         let is_voter = if done { voter } else { !voter };
         output.json(&json!({ "node": node, "directory": directory.to_string(), "voter": is_voter }))?;
     } else {
-        output.say(match (voter, done) {
+        output.info(match (voter, done) {
             (true, _) => format!("node {node} is now a voter"),
             (false, true) => format!("node {node} is no longer a voter"),
             (false, false) => format!("node {node} would be removed from the voters; add --execute to do it"),

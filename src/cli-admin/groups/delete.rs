@@ -99,7 +99,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 }
             }
             if is_any {
-                output.say("nothing was deleted: add --execute to delete");
+                output.info("nothing was deleted: add --execute to delete");
             }
             Ok(Exit::failed_if(failed))
         });
@@ -109,7 +109,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
         for name in &args.groups {
             match delete_group(&cluster, name).await {
                 Ok(()) if args.json => output.json(&json!({ "group": name, "deleted": true }))?,
-                Ok(()) => output.say(format_args!("group {name} deleted")),
+                Ok(()) => output.info(format_args!("group {name} deleted")),
                 Err(error) => {
                     failed = true;
                     output.error(format_args!("{error:#}"));
@@ -146,7 +146,7 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                     ))?,
                 }
             }
-            output.say("nothing was deleted: add --execute to delete");
+            output.info("nothing was deleted: add --execute to delete");
             Ok(Exit::Done)
         });
     }
@@ -165,7 +165,7 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                     output.json(&row(&args.group, partition, committed.offset, true))?;
                 }
                 ErrorCode::None => {
-                    output.say(format_args!("offset of {partition} in group {} deleted", args.group));
+                    output.info(format_args!("offset of {partition} in group {} deleted", args.group));
                 }
                 ErrorCode::GroupSubscribedToTopic => {
                     failed = true;
@@ -252,7 +252,7 @@ async fn delete_offsets(
         .collect();
     let request = |_| OffsetDeleteRequest { group_id: group.id().into(), topics: topics.clone() };
     let response =
-        group.ask(request, i16::MAX, |response: &OffsetDeleteResponse| response.error_code).await?;
+        group.call(request, i16::MAX, |response: &OffsetDeleteResponse| response.error_code).await?;
     BrokerError::check(response.error_code, || format!("group {}", group.id()), None)?;
     let outcomes = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|partition| {

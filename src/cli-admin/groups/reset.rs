@@ -9,8 +9,8 @@ use klamm_cli_base::exit::{Exit, bad_file, block_on, usage};
 use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
-use klamm_cli_base::saved;
-use klamm_client::{Committed, Group, Identity};
+use klamm_cli_base::text_file;
+use klamm_client::{Committed, ConsumerGroupMetadata, Group};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration, parse_time};
 
@@ -129,7 +129,7 @@ impl ResetOptions {
         } else if let Some(text) = &self.by_duration {
             Target::TimeMs(now_ms - duration_ms(text).map_err(|error| wrong("by-duration", &error))?)
         } else if let Some(file) = &self.from_file {
-            let text = saved::read(file)?;
+            let text = text_file::read(file)?;
             let name = if file.as_os_str() == "-" { "standard input".into() } else { file.to_string_lossy() };
             let found = parse_file(&text, group).map_err(|error| bad_file(format!("{name}: {error}")))?;
             return Ok(ResetSpec::File(found));
@@ -166,7 +166,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         return Err(usage("specify the topics: 'TOPIC[:PARTITIONS]…' or '--all-topics'"));
     }
     if let ResetSpec::File(FileOffsets { of: Some(of), .. }) = &spec {
-        output.say(format_args!(
+        output.info(format_args!(
             "the file has the offsets of group {of}; they are used for group {}",
             args.group
         ));
@@ -184,7 +184,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
             let (changes, failed) = plan(args, &spec, view.as_ref(), &source, output).await?;
             show(args, &changes, output)?;
             if !changes.is_empty() {
-                output.say("nothing was changed: add --execute to commit these offsets");
+                output.info("nothing was changed: add --execute to commit these offsets");
             }
             Ok(Exit::failed_if(failed))
         });
@@ -212,7 +212,7 @@ async fn idle_group(
         Some(view) if view.is_active() => bail!(in_use_message(view)),
         Some(view) if args.share && !view.is_share() => bail!("group {} is not a share group", view.group),
         Some(_) => {}
-        None => output.say(format_args!("group {} does not exist yet", args.group)),
+        None => output.info(format_args!("group {} does not exist yet", args.group)),
     }
     Ok(view)
 }
@@ -354,7 +354,7 @@ async fn commit(
             offsets.into_iter().map(|(partition, start)| (partition, start.offset)).collect();
         group.alter_share_offsets(&starts).await?
     } else {
-        group.commit(&Identity::default(), &offsets, &BTreeMap::new()).await?
+        group.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?
     };
     let mut rejected = false;
     let mut done = Vec::new();

@@ -10,7 +10,7 @@ use klamm_cli_base::groups::requests;
 use klamm_cli_base::groups::stored::StoredGroups;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, trouble_with};
+use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, partition_error_message};
 use klamm_client::{
     ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics,
 };
@@ -246,7 +246,7 @@ impl Source {
         let offset =
             |(partition, found): (TopicPartition, Result<klamm_cli_base::queries::FoundOffset, _>)| {
                 let offset = found.map(|found| found.offset.map_or(-1, |offset| offset.0));
-                let offset = offset.map_err(|error| trouble_with(&partition, &error));
+                let offset = offset.map_err(|error| partition_error_message(&partition, &error));
                 (partition, offset)
             };
         found.into_iter().map(offset).collect()

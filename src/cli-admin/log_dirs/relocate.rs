@@ -318,7 +318,7 @@ fn report(args: &Args, each: &Move, moved: bool, output: &mut Output) -> anyhow:
         }))?;
     } else {
         let words = if moved { "is in" } else { "is moving to" };
-        output.say(format_args!("{partition} {words} {directory}"));
+        output.info(format_args!("{partition} {words} {directory}"));
     }
     Ok(())
 }

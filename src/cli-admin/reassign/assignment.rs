@@ -11,7 +11,7 @@ use std::str::FromStr;
 use klamm_cli_base::exit::{bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand, no_such_topic};
-use klamm_cli_base::saved;
+use klamm_cli_base::text_file;
 use klamm_client::ClusterMetadata;
 use klamm_types::{TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
@@ -103,7 +103,7 @@ impl RequestedAssignments {
                 Source::Stdin => ("standard input", "-"),
                 Source::File(path) => (path.as_str(), path.as_str()),
             };
-            let text = saved::read(Path::new(path))?;
+            let text = text_file::read(Path::new(path))?;
             let read = parse(&text).map_err(|why| bad_file(format!("{name}: {why}")))?;
             for (partition, replicas) in read {
                 requested.add(partition, replicas).map_err(|why| bad_file(format!("{name}: {why}")))?;

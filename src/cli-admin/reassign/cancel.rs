@@ -74,7 +74,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         });
         if in_progress.is_empty() {
             if args.all {
-                output.say("nothing is being reassigned");
+                output.info("nothing is being reassigned");
             }
             return Ok(Exit::failed_if(failed));
         }
@@ -93,7 +93,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             remove_throttle(&cluster, &targets, output).await?;
         }
         if !args.execute {
-            output.say("nothing was changed; add --execute to apply it");
+            output.info("nothing was changed; add --execute to apply it");
         }
         Ok(Exit::failed_if(failed || !rejected.is_empty()))
     })
@@ -110,7 +110,7 @@ fn report(args: &Args, partition: &TopicPartition, one: &Ongoing, output: &mut O
         }))?;
     } else {
         let verb = if args.execute { "stays" } else { "would stay" };
-        output.say(format_args!(
+        output.info(format_args!(
             "{partition} {verb} on {} instead of moving to {}",
             ids(&before),
             ids(&one.target())

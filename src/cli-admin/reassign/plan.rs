@@ -165,7 +165,7 @@ async fn placed(
 /// Says what moves, and what brokers have before and after.
 fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change], output: &mut Output) {
     if changes.is_empty() {
-        output.say("no partition has to move");
+        output.info("no partition has to move");
         return;
     }
     let mut table = Table::new(["TOPIC", ">PARTITION", "FROM", "TO", ">COPIES", ">SIZE"]);
@@ -179,14 +179,14 @@ fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change],
             ByteSize(change.copied_bytes()).to_string(),
         ]);
     }
-    output.say_table(&table);
+    output.info_table(&table);
     if changes.len() > ROWS_MAX {
-        output.say(format_args!("… and {} more", changes.len() - ROWS_MAX));
+        output.info(format_args!("… and {} more", changes.len() - ROWS_MAX));
     }
-    output.say_table(&by_broker(placed, brokers, changes));
+    output.info_table(&by_broker(placed, brokers, changes));
     let copies: usize = changes.iter().map(|change| change.adding().count()).sum();
     let bytes: u64 = changes.iter().map(Change::copied_bytes).sum();
-    output.say(format_args!(
+    output.info(format_args!(
         "{} of {} partitions change, {copies} replicas are copied, {}",
         changes.len(),
         placed.len(),

@@ -79,7 +79,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         execute(args, &cluster, requested, &has_started, output).await
     })?;
     if exit == Exit::Interrupted && has_started.get() {
-        output.say(
+        output.info(
             "the reassignment continues in the cluster; run the same command again to wait for completion and remove the \
              throttle",
         );
@@ -120,7 +120,7 @@ async fn execute(
     let started: Targets =
         targets.iter().filter(|(partition, _)| !rejected.contains_key(*partition)).map(owned).collect();
     if args.no_wait {
-        output.say(format_args!("reassigning {}", plural(started.len(), "partition")));
+        output.info(format_args!("reassigning {}", plural(started.len(), "partition")));
         return Ok(Exit::failed_if(failed));
     }
     let mut watch = Watch::new(cluster, started, args.json, output);
@@ -299,14 +299,14 @@ pub(super) async fn remove_throttle(
     match throttle::clear(cluster, &partitions, &others).await? {
         Cleared::Nothing => return Ok(()),
         Cleared::Replicas => {
-            output.say(
+            output.info(
                 "the throttle of these partitions is removed; the throttle rates remain for other reassignments",
             );
             return Ok(());
         }
         Cleared::All => {}
     }
-    output.say("the throttle is removed");
+    output.info("the throttle is removed");
     let (_, registered) = brokers::registered(cluster).await?;
     for broker in registered.values().filter(|broker| broker.is_fenced) {
         output.warn(format_args!("broker {} is down: its throttle rate could not be removed", broker.id));

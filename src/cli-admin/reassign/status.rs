@@ -151,7 +151,7 @@ fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
     }
     output.table(&table)?;
     if rows.is_empty() && !args.json {
-        output.say("nothing is being reassigned");
+        output.info("nothing is being reassigned");
     }
     Ok(())
 }

@@ -186,7 +186,7 @@ impl<'a> Watch<'a> {
         self.report(partition, &waiting.target, true, output)?;
         if !self.json {
             let words = format!("{partition} is on {}", ids(&waiting.target));
-            self.bars.suspend(|| output.say(words));
+            self.bars.suspend(|| output.info(words));
         }
         Ok(())
     }

@@ -251,12 +251,12 @@ fn report_created(
         (_, false) => "created:",
     };
     match (partitions, replicas) {
-        (Some(partitions), Some(replicas)) => output.say(format_args!(
+        (Some(partitions), Some(replicas)) => output.info(format_args!(
             "topic {} {verb} {}, replication factor {replicas}",
             topic.name,
             plural(partitions, "partition")
         )),
-        _ => output.say(format_args!("topic {} {}", topic.name, verb.trim_end_matches(':'))),
+        _ => output.info(format_args!("topic {} {}", topic.name, verb.trim_end_matches(':'))),
     }
     Ok(true)
 }
@@ -331,7 +331,7 @@ fn report_altered(
         }))?;
     } else {
         let verb = if args.validate_only { "could go from" } else { "went from" };
-        output.say(format_args!("topic {name} {verb} {before} to {}", plural(args.partitions, "partition")));
+        output.info(format_args!("topic {name} {verb} {before} to {}", plural(args.partitions, "partition")));
     }
     Ok(true)
 }
@@ -401,7 +401,7 @@ fn show_deletion<E: std::fmt::Display>(
         }
     }
     if !topics.is_empty() {
-        output.say("nothing was deleted: add --execute to delete");
+        output.info("nothing was deleted: add --execute to delete");
     }
     Ok(())
 }
@@ -448,7 +448,7 @@ async fn execute_deletion(
                 output.error(explain(error, cluster.options(), "delete", &format!("topic:{name}")));
             }
             Ok(()) if args.json => output.json(&json!({ "topic": name, "deleted": true }))?,
-            Ok(()) => output.say(format_args!("topic {name} deleted")),
+            Ok(()) => output.info(format_args!("topic {name} deleted")),
         }
     }
     Ok(failed)

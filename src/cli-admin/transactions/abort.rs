@@ -72,7 +72,7 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
             false => output.table(&described_table(&selected))?,
         }
         if !args.execute && !selected.is_empty() {
-            output.say("nothing was aborted: add --execute to abort");
+            output.info("nothing was aborted: add --execute to abort");
         }
         Ok(Exit::failed_if(failed))
     })
@@ -88,7 +88,7 @@ async fn fence(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyh
         ..Default::default()
     };
     let code = |response: &InitProducerIdResponse| response.error_code;
-    let response = Coordinator::of_transactions(cluster, id).ask(request, i16::MAX, code).await?;
+    let response = Coordinator::of_transactions(cluster, id).call(request, i16::MAX, code).await?;
     Ok(BrokerError::check(response.error_code, || format!("transactional id {id}"), None)?)
 }
 
@@ -171,7 +171,7 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
             false => output.table(&active_table(&active))?,
         }
         if !args.execute && !active.is_empty() {
-            output.say("nothing was aborted: add --execute to abort");
+            output.info("nothing was aborted: add --execute to abort");
         }
         Ok(Exit::failed_if(failed))
     })

@@ -69,7 +69,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             return Ok(Exit::Failed);
         }
         if let Some(ActiveProducer { topic, partition, start_offset: Some(offset), .. }) = open.first() {
-            output.say(format_args!(
+            output.info(format_args!(
                 "'klamm transactions abort {topic}:{partition}={offset} --execute' aborts the first of them"
             ));
             return Ok(Exit::Damage);

@@ -113,7 +113,7 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<TransactionD
     let code = |response: &DescribeTransactionsResponse| {
         response.transaction_states.first().map_or(0, |state| state.error_code)
     };
-    let response = coordinator.ask(request, i16::MAX, code).await?;
+    let response = coordinator.call(request, i16::MAX, code).await?;
     if ErrorCode::from_wire(code(&response)) == ErrorCode::TransactionalIdNotFound {
         return Ok(None);
     }

@@ -98,7 +98,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
         for ScramMechanism(hash) in &args.mechanism {
             set(&cluster, user, *hash, &password, args.iterations).await?;
         }
-        output.say(format_args!("user {user} added"));
+        output.info(format_args!("user {user} added"));
         Ok(Exit::Done)
     })
 }
@@ -114,7 +114,7 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
         for (hash, iterations) in mechanisms {
             set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
         }
-        output.say(format_args!("password of {user} changed"));
+        output.info(format_args!("password of {user} changed"));
         Ok(Exit::Done)
     })
 }
@@ -136,7 +136,7 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 output.error(format_args!("user {user} does not exist"));
             }
             if !there.is_empty() {
-                output.say("nothing was deleted: add --execute to delete");
+                output.info("nothing was deleted: add --execute to delete");
             }
             Ok(Exit::failed_if(!missing.is_empty()))
         });
@@ -161,7 +161,7 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
             }
             match args.json {
                 true => output.json(&json!({ "user": user, "deleted": true }))?,
-                false => output.say(format_args!("user {user} deleted")),
+                false => output.info(format_args!("user {user} deleted")),
             }
         }
         Ok(Exit::failed_if(failed))

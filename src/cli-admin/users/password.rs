@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, bail};
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::saved;
+use klamm_cli_base::text_file;
 use klamm_security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
@@ -23,7 +23,7 @@ impl Source {
     /// The password; `None` where whoever was to type it has interrupted.
     pub(super) fn read(&self, output: &mut Output) -> anyhow::Result<Option<Secret>> {
         let text = match &self.password_file {
-            Some(path) => saved::read(path)?,
+            Some(path) => text_file::read(path)?,
             None if io::stdin().is_terminal() => {
                 let Some(first) = typed("Password: ")? else { return Ok(None) };
                 let Some(second) = typed("Again: ")? else { return Ok(None) };
@@ -43,7 +43,7 @@ impl Source {
         if password.is_empty() {
             bail!("the password is empty");
         }
-        if let Some(warning) = saved::password_warning(password) {
+        if let Some(warning) = text_file::password_warning(password) {
             output.warn(warning);
         }
         Ok(Some(Secret::new(password)))

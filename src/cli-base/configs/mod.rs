@@ -1,7 +1,7 @@
 //! Describes and alters configurations, for `klamm configs` and for commands that depend on a setting.
 
 mod entity;
-pub mod needed;
+pub mod required;
 
 pub use entity::{ConfigApi, Entity};
 use klamm_client::{BrokerError, Cluster};

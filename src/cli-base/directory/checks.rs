@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::bail;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::reader::{DirectoryReader, LogReader, PartitionFolder};
+use klamm_storage::reader::{DirectoryReader, LogReader, PartitionDir};
 use klamm_storage::{Damage, DamageKind, RealDisk};
 use klamm_types::{Offset, TopicName, TopicPartition, plural};
 
@@ -13,10 +13,10 @@ use super::findings::{Finding, Severity};
 use crate::queries::{EARLIEST, LATEST};
 
 /// Refuses a partition's folder in the place of a log directory, and names the one that it is in.
-pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
+pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     let Ok(path) = dir.canonicalize() else { return Ok(()) };
-    let (Some(folder), Some(parent)) = (PartitionFolder::parse(&path), path.parent()) else { return Ok(()) };
-    let has_segments = LogReader::in_folder(RealDisk::new(), dir).segments().is_ok_and(|all| !all.is_empty());
+    let (Some(folder), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else { return Ok(()) };
+    let has_segments = LogReader::in_dir(RealDisk::new(), dir).segments().is_ok_and(|all| !all.is_empty());
     if !has_segments || dir.join(META_PROPERTIES_FILE).exists() {
         return Ok(());
     }
@@ -28,8 +28,8 @@ pub fn refuse_partition_folder(dir: &Path) -> anyhow::Result<()> {
 /// Refuses what no broker has used.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
-    if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {
-        refuse_partition_folder(dir)?;
+    if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
+        reject_partition_directory(dir)?;
         bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
     }
     Ok(())

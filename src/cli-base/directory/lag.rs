@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_client::{Assignment, Position, Pulled, Unread};
+use klamm_client::{Assignment, ConsumerEvent, Position, Unread};
 use klamm_types::{TopicPartition, Uuid};
 
 use super::{Directory, PartitionReader};
@@ -31,7 +31,7 @@ fn first_unread(
     // What open transactions wrote waits too.
     for is_committed_only in [true, false] {
         while let Some(pulled) = reader.read(is_committed_only)? {
-            let Pulled::Data(fetched) = pulled else { continue };
+            let ConsumerEvent::Data(fetched) = pulled else { continue };
             if let Some(written_ms) = fetched.first_timestamp().map_err(|(_, error)| error)? {
                 return Ok(Unread::since(written_ms));
             }

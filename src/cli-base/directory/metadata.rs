@@ -29,10 +29,10 @@ pub fn read_image(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Image> {
 }
 
 fn read_replay(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Replay> {
-    let folder = log.folder().display().to_string();
+    let folder = log.dir().display().to_string();
     let mut replay = Replay::default();
-    if let Some(id) = latest_snapshot(disk, log.folder())? {
-        let path = log.folder().join(id.file_name());
+    if let Some(id) = latest_snapshot(disk, log.dir())? {
+        let path = log.dir().join(id.file_name());
         let named = || path.display().to_string();
         let bytes = read_small(disk, &path).with_context(named)?.with_context(named)?;
         replay.load_snapshot(id, bytes.into()).with_context(named)?;

@@ -18,13 +18,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context, bail};
-pub use checks::{refuse_partition_folder, require_log_directory};
+pub use checks::{reject_partition_directory, require_log_directory};
 pub use findings::{Finding, Severity, with_findings};
 use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
 use klamm_record::{BatchError, BatchHeader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
-use klamm_storage::reader::{CleanupPolicy, DirectoryReader, FolderKind, LogReader, PartitionFolder};
+use klamm_storage::reader::{CleanupPolicy, DirKind, DirectoryReader, LogReader, PartitionDir};
 use klamm_storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
@@ -43,7 +43,7 @@ use crate::topics::{PartitionView, TopicView};
 pub struct Directory {
     reader: DirectoryReader,
     meta: Option<MetaProperties>,
-    folders: Vec<PartitionFolder>,
+    folders: Vec<PartitionDir>,
     image: Option<Image>,
     is_metadata_damaged: bool,
     /// By the dynamic broker settings.
@@ -60,7 +60,7 @@ impl Directory {
         let disk: Arc<dyn Disk> = RealDisk::new();
         require_log_directory(dir)?;
         let reader = DirectoryReader::open(Arc::clone(&disk), dir)?;
-        let (meta, folders) = (reader.meta_properties()?, reader.folders()?);
+        let (meta, folders) = (reader.meta_properties()?, reader.dirs()?);
         let high_watermarks = reader.checkpoint(HIGH_WATERMARK_FILE)?;
         let mut directory = Self {
             reader,
@@ -83,7 +83,7 @@ impl Directory {
                     && log.segments()?.is_empty()
                 {
                     let nothing = Offset::ZERO..Offset::ZERO;
-                    Some(Damage::new(DamageKind::Missing, log.folder(), nothing, "no segment files"))
+                    Some(Damage::new(DamageKind::Missing, log.dir(), nothing, "no segment files"))
                 } else {
                     log.damage_at_end()?
                 }
@@ -127,7 +127,7 @@ impl Directory {
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
         let log = self.reader.log(partition)?;
         Ok(log.map(|log| {
-            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_lone_node(is_single_node)
+            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_single_node(is_single_node)
         }))
     }
 
@@ -262,8 +262,8 @@ impl Directory {
         Ok(topics)
     }
 
-    fn current_partition_dirs(&self) -> impl Iterator<Item = &PartitionFolder> {
-        let current = self.folders.iter().filter(|folder| folder.kind == FolderKind::Current);
+    fn current_partition_dirs(&self) -> impl Iterator<Item = &PartitionDir> {
+        let current = self.folders.iter().filter(|folder| folder.kind == DirKind::Current);
         current.filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC)
     }
 
@@ -361,12 +361,12 @@ impl Directory {
         let space = self.reader.space()?;
         let mut replicas = Vec::new();
         for folder in &self.folders {
-            let is_future = folder.kind == FolderKind::Future;
+            let is_future = folder.kind == DirKind::Future;
             let is_metadata = folder.partition.topic.as_str() == METADATA_TOPIC;
-            if is_metadata || !(is_future || folder.kind == FolderKind::Current) {
+            if is_metadata || !(is_future || folder.kind == DirKind::Current) {
                 continue;
             }
-            let log = LogReader::in_folder(RealDisk::new(), &folder.path);
+            let log = LogReader::in_dir(RealDisk::new(), &folder.path);
             replicas.push(ReplicaSize {
                 partition: folder.partition.clone(),
                 size_bytes: i64::try_from(log.size_bytes()?)?,
@@ -386,8 +386,8 @@ impl Directory {
     }
 
     /// How far a replica that is on its way in is behind the one it will replace; both may be here.
-    fn future_lag(&self, folder: &PartitionFolder, log: &LogReader) -> anyhow::Result<i64> {
-        if folder.kind != FolderKind::Future {
+    fn future_lag(&self, folder: &PartitionDir, log: &LogReader) -> anyhow::Result<i64> {
+        if folder.kind != DirKind::Future {
             return Ok(0);
         }
         match self.log(&folder.partition)? {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_client::{Assignment, ConsumeError, Fetched, Pulled, in_batches};
+use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, up_convert};
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
@@ -73,16 +73,16 @@ impl PartitionReader {
     }
 
     /// What comes next; `None` where a reader that follows has to wait.
-    pub fn next(&mut self, is_committed_only: bool) -> Option<Pulled> {
+    pub fn next(&mut self, is_committed_only: bool) -> Option<ConsumerEvent> {
         let next = self.advance(is_committed_only);
-        next.unwrap_or_else(|error| Some(Pulled::Failed(self.partition(), error)))
+        next.unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
     }
 
     fn partition(&self) -> TopicPartition {
         self.assignment.partition.clone()
     }
 
-    fn advance(&mut self, is_committed_only: bool) -> Result<Option<Pulled>, ConsumeError> {
+    fn advance(&mut self, is_committed_only: bool) -> Result<Option<ConsumerEvent>, ConsumeError> {
         match self.stage {
             Stage::Deleted => return self.reopen(),
             Stage::Opened => self.check_start(),
@@ -103,19 +103,19 @@ impl PartitionReader {
                 None if !self.notices.is_empty() => {}
                 None if self.stage == Stage::Reading => self.check_end(),
                 // A bounded range ends where nothing more is to be seen: what an open transaction hides is not read.
-                None => return Ok((!follows).then(|| Pulled::Ended(self.partition()))),
+                None => return Ok((!follows).then(|| ConsumerEvent::Ended(self.partition()))),
             }
         }
     }
 
-    fn take_notice(&mut self) -> Option<Pulled> {
+    fn take_notice(&mut self) -> Option<ConsumerEvent> {
         // `--tail` reads the same records more than once.
         let Finding { severity, text } =
             std::iter::from_fn(|| self.notices.pop_front()).find(Finding::mark_reported)?;
         Some(match severity {
-            Severity::Warning => Pulled::Warning(self.partition(), text),
-            Severity::Damage => Pulled::Damage(self.partition(), text),
-            Severity::Failure => Pulled::Failure(self.partition(), text),
+            Severity::Warning => ConsumerEvent::Warning(self.partition(), text),
+            Severity::Damage => ConsumerEvent::Damage(self.partition(), text),
+            Severity::Failure => ConsumerEvent::Failure(self.partition(), text),
         })
     }
 
@@ -149,7 +149,7 @@ impl PartitionReader {
     ///
     /// # Errors
     /// The files cannot be read, or a batch is corrupt.
-    pub fn read(&mut self, is_committed_only: bool) -> Result<Option<Pulled>, ConsumeError> {
+    pub fn read(&mut self, is_committed_only: bool) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let end = match self.assignment.end {
             Some(end) => end,
             None => {
@@ -173,11 +173,11 @@ impl PartitionReader {
             Err(error) => return Err(unreadable(error)),
         };
         let offset = self.position;
-        let bytes = in_batches(&bytes).map_err(|source| ConsumeError::Damaged { offset, source })?;
+        let bytes = up_convert(&bytes).map_err(|source| ConsumeError::Damaged { offset, source })?;
         let first = batches(&bytes).next().and_then(Result::ok).map(|batch| batch.header.base_offset.0);
         match first.filter(|first| *first > offset).map(|first| self.follow_retention(first)).transpose()? {
             Some(Some(jumped)) => Ok(Some(jumped)),
-            _ => Ok(self.visible(&bytes, end, is_committed_only)?.map(Pulled::Data)),
+            _ => Ok(self.visible(&bytes, end, is_committed_only)?.map(ConsumerEvent::Data)),
         }
     }
 
@@ -195,13 +195,13 @@ impl PartitionReader {
     }
 
     /// Jumps to the log's start where retention has overtaken the reader, which has found nothing before `found`.
-    fn follow_retention(&mut self, found: i64) -> Result<Option<Pulled>, ConsumeError> {
+    fn follow_retention(&mut self, found: i64) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let start = self.log.log_start_offset().map_err(unreadable)?.0;
         Ok((self.position < start).then(|| self.jump(start.min(found))))
     }
 
     /// Jumps back where a recovery or a new leader has cut off records that were read.
-    fn follow_truncation(&mut self, end: i64) -> Result<Option<Pulled>, ConsumeError> {
+    fn follow_truncation(&mut self, end: i64) -> Result<Option<ConsumerEvent>, ConsumeError> {
         if self.assignment.end.is_some() || self.position == end {
             return Ok(None);
         }
@@ -209,10 +209,14 @@ impl PartitionReader {
         Ok((log_end < self.position).then(|| self.jump(log_end)))
     }
 
-    fn jump(&mut self, to: i64) -> Pulled {
+    fn jump(&mut self, to: i64) -> ConsumerEvent {
         self.cursor.seek(Offset(to));
         self.outcomes = TxnOutcomes::default();
-        Pulled::Jumped { partition: self.partition(), from: std::mem::replace(&mut self.position, to), to }
+        ConsumerEvent::PositionReset {
+            partition: self.partition(),
+            from: std::mem::replace(&mut self.position, to),
+            to,
+        }
     }
 
     /// The batches that may be seen, with those of their transactions that were aborted. The position moves behind them.
@@ -267,10 +271,10 @@ impl PartitionReader {
     fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
-        self.topic_id != current || (current.is_none() && !self.log.folder().exists())
+        self.topic_id != current || (current.is_none() && !self.log.dir().exists())
     }
 
-    fn note_deletion(&mut self) -> Result<Option<Pulled>, ConsumeError> {
+    fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let now = Directory::open(self.directory.path()).map_err(unreadable)?;
         let topic = now.image().and_then(|image| image.topic(&self.topic));
         if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
@@ -281,24 +285,24 @@ impl PartitionReader {
         }
         self.stage = Stage::Deleted;
         let deleted = "the topic was deleted; if it is recreated, it will be read from the beginning";
-        Ok(self.reopen()?.or_else(|| Some(Pulled::Warning(self.partition(), deleted.to_owned()))))
+        Ok(self.reopen()?.or_else(|| Some(ConsumerEvent::Warning(self.partition(), deleted.to_owned()))))
     }
 
     /// Begins with the new topic, once there is one.
-    fn reopen(&mut self) -> Result<Option<Pulled>, ConsumeError> {
+    fn reopen(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
         let directory = Arc::new(Directory::open(self.directory.path()).map_err(unreadable)?);
         let assignment = Assignment { start: 0, ..self.assignment.clone() };
         // It may be gone again.
         let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };
         *self = Self { is_of_whole_topic: self.is_of_whole_topic, ..reader };
-        Ok(Some(Pulled::MadeAgain { partition: self.partition(), topic_id }))
+        Ok(Some(ConsumerEvent::TopicRecreated { partition: self.partition(), topic_id }))
     }
 
     /// A reader of another partition of this topic, whose folder may not be there yet.
     fn waiting_for(&self, number: i32) -> Self {
         let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
-        let log = LogReader::in_folder(RealDisk::new(), &self.directory.path().join(partition.to_string()));
+        let log = LogReader::in_dir(RealDisk::new(), &self.directory.path().join(partition.to_string()));
         let assignment = Assignment { partition, ..self.assignment.clone() };
         Self {
             stage: Stage::Deleted,

@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use klamm_client::in_batches;
+use klamm_client::up_convert;
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::reader::LogReader;
 use klamm_storage::{DamageKind, StorageError};
@@ -68,7 +68,7 @@ fn next_marker(
     let mut ahead = log.cursor(header.base_offset);
     loop {
         let bytes = match ahead.read(READ_BYTES, end) {
-            Ok(Some(bytes)) => in_batches(&bytes).unwrap_or_default(),
+            Ok(Some(bytes)) => up_convert(&bytes).unwrap_or_default(),
             Ok(None) => return Ok(None),
             Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => continue,
             Err(error) => return Err(error),

@@ -283,7 +283,7 @@ fn flat_headers(list: Vec<Value>) -> Result<Vec<InputHeader<'static>>, String> {
 mod tests {
     use klamm_record::TimestampType;
 
-    use super::super::{BatchFacts, LogFacts};
+    use super::super::{BatchInfo, LogOffsets};
     use super::*;
 
     fn view<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
@@ -297,8 +297,8 @@ mod tests {
             key,
             value,
             headers: Vec::new(),
-            batch: BatchFacts::default(),
-            log: LogFacts::default(),
+            batch: BatchInfo::default(),
+            log: LogOffsets::default(),
         }
     }
 

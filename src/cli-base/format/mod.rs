@@ -40,14 +40,14 @@ pub struct RecordView<'a> {
     /// The headers, in order, repeated names kept.
     pub headers: Vec<HeaderRef<'a>>,
     /// What is said once for a whole batch.
-    pub batch: BatchFacts,
+    pub batch: BatchInfo,
     /// What is said once for a whole partition.
-    pub log: LogFacts,
+    pub log: LogOffsets,
 }
 
 /// Of the batch a record came in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BatchFacts {
+pub struct BatchInfo {
     /// The leader's epoch at the append.
     pub leader_epoch: i32,
     /// The idempotent producer, or -1.
@@ -60,7 +60,7 @@ pub struct BatchFacts {
 
 /// Of the partition, when the record was fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogFacts {
+pub struct LogOffsets {
     /// The first offset that is there.
     pub log_start: i64,
     /// Below it no transaction is open.
@@ -69,13 +69,13 @@ pub struct LogFacts {
     pub high_watermark: i64,
 }
 
-impl Default for BatchFacts {
+impl Default for BatchInfo {
     fn default() -> Self {
         Self { leader_epoch: -1, producer_id: -1, producer_epoch: -1, attributes: 0 }
     }
 }
 
-impl Default for LogFacts {
+impl Default for LogOffsets {
     fn default() -> Self {
         Self { log_start: -1, last_stable: -1, high_watermark: -1 }
     }

@@ -406,7 +406,7 @@ pub fn write_decimal(number: i64, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{BatchFacts, LogFacts};
+    use super::super::{BatchInfo, LogOffsets};
     use super::*;
 
     fn record() -> RecordView<'static> {
@@ -424,8 +424,8 @@ mod tests {
                 HeaderRef { key: b"a", value: None },
                 HeaderRef { key: b"b", value: Some(b"") },
             ],
-            batch: BatchFacts { leader_epoch: 5, producer_id: 9, producer_epoch: 1, attributes: 0x14 },
-            log: LogFacts { log_start: 1, last_stable: 50, high_watermark: 60 },
+            batch: BatchInfo { leader_epoch: 5, producer_id: 9, producer_epoch: 1, attributes: 0x14 },
+            log: LogOffsets { log_start: 1, last_stable: 50, high_watermark: 60 },
         }
     }
 

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::input::{Delimited, InputFormat, Splitter, Take};
 use super::output::OutputFormat;
-use super::{BatchFacts, InputHeader, InputRecord, LogFacts, RecordView, json};
+use super::{BatchInfo, InputHeader, InputRecord, LogOffsets, RecordView, json};
 
 type Owned = (Option<Vec<u8>>, Option<Vec<u8>>, Vec<(Vec<u8>, Option<Vec<u8>>)>, i64);
 
@@ -23,8 +23,8 @@ fn view(record: &Owned) -> RecordView<'_> {
         key: key.as_deref(),
         value: value.as_deref(),
         headers: headers.iter().map(|(key, value)| HeaderRef { key, value: value.as_deref() }).collect(),
-        batch: BatchFacts::default(),
-        log: LogFacts::default(),
+        batch: BatchInfo::default(),
+        log: LogOffsets::default(),
     }
 }
 
@@ -99,8 +99,8 @@ proptest! {
                 match splitter.take(&bytes[at..], true) {
                     Take::Record(0, _) | Take::Skip(0) => panic!("nothing was taken"),
                     Take::Record(taken, _) | Take::Skip(taken) => at += taken,
-                    Take::Wrong(0, _) | Take::More => break,
-                    Take::Wrong(taken, _) => at += taken,
+                    Take::Invalid(0, _) | Take::Incomplete => break,
+                    Take::Invalid(taken, _) => at += taken,
                 }
             }
         }

@@ -19,7 +19,7 @@ pub async fn delete_group(cluster: &Cluster, name: &str) -> anyhow::Result<()> {
     let request = |_| DeleteGroupsRequest { groups_names: vec![name.into()], ..Default::default() };
     let first_code =
         |response: &DeleteGroupsResponse| response.results.first().map_or(0, |result| result.error_code);
-    let response = group.ask(request, i16::MAX, first_code).await?;
+    let response = group.call(request, i16::MAX, first_code).await?;
     match ErrorCode::from_wire(first_code(&response)) {
         ErrorCode::None => Ok(()),
         ErrorCode::NonEmptyGroup => bail!("group {name} is in use: stop its members first"),

@@ -125,7 +125,7 @@ async fn describe_consumer(group: &Group) -> Result<GroupView, ClientError> {
     let first_code = |response: &consumer::ConsumerGroupDescribeResponse| {
         response.groups.first().map_or(0, |group| group.error_code)
     };
-    let response = group.ask(request, i16::MAX, first_code).await?;
+    let response = group.call(request, i16::MAX, first_code).await?;
     let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
     Ok(GroupView {
@@ -165,7 +165,7 @@ fn consumer_member(member: &consumer::Member) -> MemberView {
 async fn describe_share(group: &Group) -> Result<GroupView, ClientError> {
     let request = |_| ShareGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
     let response =
-        group.ask(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
+        group.call(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
     let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
     Ok(GroupView {
@@ -199,7 +199,7 @@ async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientErro
     let first_code = |response: &classic::DescribeGroupsResponse| {
         response.groups.first().map_or(0, |group| group.error_code)
     };
-    let response = group.ask(request, i16::MAX, first_code).await?;
+    let response = group.call(request, i16::MAX, first_code).await?;
     let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
     let message = found.error_message.as_deref();
     match BrokerError::check(found.error_code, || about(group), message) {
@@ -262,13 +262,13 @@ mod tests {
     use klamm_protocol::ApiKey;
     use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
     use klamm_protocol::messages::list_groups_response::{ListGroupsResponse, ListedGroup};
-    use klamm_test_support::mock_broker::{Asked, kafka_2_4};
+    use klamm_test_support::mock_broker::{MockRequest, kafka_2_4};
 
     use super::*;
 
     #[tokio::test]
     async fn groups_listed_without_a_state_are_described() {
-        let bootstrap = Bootstrap::Dial(kafka_2_4(|pending: Asked| match pending.key() {
+        let bootstrap = Bootstrap::Dial(kafka_2_4(|pending: MockRequest| match pending.key() {
             ApiKey::ListGroups => {
                 let group = ListedGroup {
                     group_id: "g".into(),

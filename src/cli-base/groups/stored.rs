@@ -13,7 +13,7 @@ use klamm_client::{Committed, ShareOffsets, Subscription, read_assignment, read_
 use klamm_coordinator::{ForeignKind, GroupRecord};
 use klamm_protocol::in_flight::InFlight;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use klamm_record::{ControlKey, ControlType, InflateLimits, Scratch, batches};
+use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::view::{GroupListing, GroupView, MemberView};
@@ -107,7 +107,7 @@ impl StoredGroups {
                 let batch = batch?;
                 let at = batch.header.base_offset;
                 let producer = batch.header.producer_id.0;
-                let mut records = batch.records(&InflateLimits::default(), &mut scratch)?;
+                let mut records = batch.records(&DecompressionLimits::default(), &mut scratch)?;
                 while let Some(record) = records.next() {
                     let record = record.with_context(|| format!("offset {at}"))?;
                     if batch.header.is_control() {

@@ -27,11 +27,11 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
     /// Schema registry URL; 'auto' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]
-    #[arg(long = "schemas", value_name = "URL", help_heading = crate::args::WHERE_TO)]
+    #[arg(long = "schemas", value_name = "URL", help_heading = crate::args::CONNECTION_HEADING)]
     url: Option<String>,
 
     /// Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE
-    #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::WHERE_TO)]
+    #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::CONNECTION_HEADING)]
     user: Option<String>,
 }
 
@@ -70,7 +70,11 @@ impl RegistryArgs {
     }
 
     /// As [`Self::resolved`], for a command that needs the fields of records: where none is named, the brokers' counts.
-    pub async fn found(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+    pub async fn resolved_or_advertised(
+        &self,
+        connection: &Connection,
+        output: &mut Output,
+    ) -> anyhow::Result<Self> {
         if self.named().is_some() || matches!(connection.target()?, Target::Dir(_)) {
             return self.resolved(connection, output).await;
         }
@@ -84,7 +88,7 @@ impl RegistryArgs {
         let text = self.named().unwrap_or_else(|| DEFAULT_REGISTRY.to_owned());
         let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
         let tls = if url.has_tls {
-            Some(config.tls_for_others().map_err(|error| usage(error.to_string()))?)
+            Some(config.http_tls_client().map_err(|error| usage(error.to_string()))?)
         } else {
             None
         };
@@ -122,7 +126,7 @@ fn basic_authorization(text: &str) -> anyhow::Result<String> {
     let wrong = || usage("'--schemas-user': NAME=file:PATH or NAME=env:VARIABLE is expected");
     let (name, source) = text.split_once('=').ok_or_else(wrong)?;
     let password = if let Some(path) = source.strip_prefix("file:") {
-        crate::saved::read(path.as_ref())?
+        crate::text_file::read(path.as_ref())?
     } else {
         let variable = source.strip_prefix("env:").ok_or_else(wrong)?;
         std::env::var(variable).map_err(|_| usage(format!("'--schemas-user': {variable} is not set")))?

@@ -27,7 +27,7 @@ pub(super) fn log(
         first_position(dump, target, &file),
         dump.max_bytes.unwrap_or(u64::MAX),
     )?;
-    if let Some((folder, base)) = coverage.folder_of(target) {
+    if let Some((folder, base)) = coverage.partition_dir_of(target) {
         walk = walk.within(base, folder.logs_after(base).next());
     }
     let mut scratch = std::mem::take(&mut dump.scratch);
@@ -184,7 +184,7 @@ impl Log<'_, '_> {
         if let Some(last) = self.order.batch(batch) {
             self.damage(format_args!("position {position}: offset {base} follows {last}"));
         }
-        let Some((folder, named)) = self.coverage.folder_of(self.target) else { return false };
+        let Some((folder, named)) = self.coverage.partition_dir_of(self.target) else { return false };
         let is_repeated = folder.has_had(named, &batch.header);
         if is_repeated && !std::mem::replace(&mut self.has_repeats, true) {
             self.damage(format_args!(
@@ -281,9 +281,9 @@ impl Order {
         if self.gaps.is_empty() {
             return;
         }
-        output.say(format_args!("Non-consecutive offsets in {target}"));
+        output.info(format_args!("Non-consecutive offsets in {target}"));
         for (last, next) in &self.gaps {
-            output.say(format_args!("  {last} is followed by {next}"));
+            output.info(format_args!("  {last} is followed by {next}"));
         }
     }
 }

@@ -11,9 +11,11 @@ use klamm_cli_base::output::Output;
 use klamm_record::BatchHeader;
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::inspect::{Content, OffsetIndexFile};
-use klamm_storage::place::{Suffix, file_name};
-use klamm_storage::reader::{FolderKind, LogReader, PartitionFolder};
-use klamm_storage::verify::{Compaction, Facts, Known, Severity, State, is_log_directory, state_of};
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::reader::{DirKind, LogReader, PartitionDir};
+use klamm_storage::verify::{
+    Compaction, DirectoryInfo, KnownMetadata, Severity, State, is_log_directory, state_of,
+};
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::lines::Target;
@@ -65,7 +67,7 @@ impl SegmentDirectory {
     fn list(disk: &dyn Disk, path: &Path) -> Self {
         let mut folder = Self::default();
         let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
-        for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_folder) {
+        for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_dir) {
             match Content::of(&entry.name) {
                 Some(Content::Log(base)) => _ = folder.logs.insert(base),
                 Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
@@ -110,13 +112,14 @@ impl Coverage {
     }
 
     /// The directory and base offset of a segment that has its original name.
-    pub(super) fn folder_of(&self, target: &Target) -> Option<(&SegmentDirectory, Offset)> {
+    pub(super) fn partition_dir_of(&self, target: &Target) -> Option<(&SegmentDirectory, Offset)> {
         self.folders.get(target.folder()).zip(target.segment())
     }
 
     /// Whether this is the active segment of a partition in a log directory that is in use.
     pub(super) fn is_active(&self, target: &Target) -> bool {
-        let is_last = self.folder_of(target).is_some_and(|(folder, base)| folder.logs.last() == Some(&base));
+        let is_last =
+            self.partition_dir_of(target).is_some_and(|(folder, base)| folder.logs.last() == Some(&base));
         is_last
             && state_of(&*self.disk, &target.folder().join("..")).is_ok_and(|state| state == State::Running)
     }
@@ -144,16 +147,14 @@ impl Coverage {
         let mut findings = Vec::new();
         for (path, folder) in &self.folders {
             findings.extend(Directory::read(&self.disk, path).iter().flat_map(Directory::missing_partitions));
-            let named =
-                std::path::absolute(path.join(".")).ok().and_then(|path| PartitionFolder::parse(&path));
+            let named = std::path::absolute(path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
             let directory = named.as_ref().and_then(|named| named.path.parent()).and_then(|parent| {
                 directories
                     .entry(parent.to_owned())
                     .or_insert_with(|| Directory::read(&self.disk, parent))
                     .as_ref()
             });
-            let partition =
-                named.filter(|named| named.kind == FolderKind::Current).map(|named| named.partition);
+            let partition = named.filter(|named| named.kind == DirKind::Current).map(|named| named.partition);
             findings.extend(Check { disk: &self.disk, path, folder, directory, partition, wanted }.run());
         }
         for (severity, what) in &findings {
@@ -170,19 +171,19 @@ type Finding = (Severity, String);
 
 struct Directory {
     disk: Arc<dyn Disk>,
-    facts: Facts,
+    facts: DirectoryInfo,
     /// The metadata log, read only if something appears to be missing.
-    known: OnceCell<Option<Known>>,
+    known: OnceCell<Option<KnownMetadata>>,
 }
 
 impl Directory {
     fn read(disk: &Arc<dyn Disk>, path: &Path) -> Option<Self> {
         is_log_directory(&**disk, path).ok().filter(|is_one| *is_one)?;
-        let facts = Facts::read(&**disk, path, None).ok()?;
+        let facts = DirectoryInfo::read(&**disk, path, None).ok()?;
         Some(Self { disk: Arc::clone(disk), facts, known: OnceCell::new() })
     }
 
-    fn known(&self) -> Option<&Known> {
+    fn known(&self) -> Option<&KnownMetadata> {
         let read = || metadata::read(&self.disk, self.facts.path()).map(|(known, _)| known);
         self.known.get_or_init(read).as_ref().filter(|known| !known.is_unreadable)
     }
@@ -313,7 +314,7 @@ impl Check<'_> {
     /// The expected log start offset. Retention advances the start of the first leader epoch along with it.
     fn start(&self) -> Option<Offset> {
         let listed = self.directory.and_then(|it| it.facts.log_start(self.partition.as_ref()?));
-        let epochs = LogReader::in_folder(Arc::clone(self.disk), &self.path.join(".")).leader_epochs();
+        let epochs = LogReader::in_dir(Arc::clone(self.disk), &self.path.join(".")).leader_epochs();
         listed.max(epochs.ok().and_then(|epochs| Some(epochs.first()?.1)))
     }
 

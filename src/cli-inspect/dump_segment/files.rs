@@ -10,7 +10,7 @@ use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoder;
-use klamm_record::{InflateLimits, Scratch, advance_sequence};
+use klamm_record::{DecompressionLimits, Scratch, advance_sequence};
 use klamm_storage::checkpoint;
 use klamm_storage::disk::Disk;
 use klamm_storage::inspect::{Content, TransactionIndexFile};
@@ -30,7 +30,7 @@ use crate::dump_segment::{batches, indexes};
 
 /// Generous, because a batch that a broker accepted can be very large when decompressed. Memory is allocated for one
 /// record at a time.
-pub(super) const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
+pub(super) const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };
 /// The size limit for checkpoints and other small files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
 
@@ -111,7 +111,7 @@ impl<'o> Dump<'o> {
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
         let found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
         for path in &found.ignored {
-            self.output.say(format_args!("Ignoring unknown file {}", path.display()));
+            self.output.info(format_args!("Ignoring unknown file {}", path.display()));
         }
         if !self.output.is_terminal() {
             self.progress = progress(&*self.disk, &found.targets, self.output);

@@ -4,7 +4,7 @@ use klamm_record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
 use klamm_storage::inspect::{
     BatchScan, OFFSET_ENTRY_SIZE, OffsetIndexFile, RawBatch, ScanFault, TIME_ENTRY_SIZE, TimeIndexFile,
 };
-use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::Offset;
 
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};

@@ -58,7 +58,7 @@ impl Restore {
         }
         if !self.outcomes.covers(log) {
             let later =
-                coverage.folder_of(log).into_iter().flat_map(|(folder, base)| folder.logs_after(base));
+                coverage.partition_dir_of(log).into_iter().flat_map(|(folder, base)| folder.logs_after(base));
             self.outcomes = Outcomes::read(disk, log, later, following, || coverage.is_compacted(log));
         }
         match self.outcomes.of(header) {
@@ -81,7 +81,7 @@ impl Restore {
             let plural = if count == 1 { "" } else { "s" };
             let message = format!("skipped {count} {unit}{plural} {}", why.reason());
             match why {
-                Omission::Aborted => output.say(message),
+                Omission::Aborted => output.info(message),
                 Omission::Open => output.warn(message),
                 _ => {
                     is_damaged = true;

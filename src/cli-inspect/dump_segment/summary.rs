@@ -157,7 +157,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     let all = rows.len();
     rows.retain(|(folder, _)| filled.is_empty() || filled.contains(folder));
     if rows.len() < all {
-        output.say(format_args!("{} logs of empty partitions are not shown", all - rows.len()));
+        output.info(format_args!("{} logs of empty partitions are not shown", all - rows.len()));
     }
     rows.into_iter().for_each(|(_, row)| table.row(row));
     output.table(&table)?;
@@ -171,7 +171,7 @@ fn read(
     mut advance: impl FnMut(u64),
 ) -> io::Result<Segment> {
     let mut walk = LogWalk::new(log.open(disk)?, 0, u64::MAX)?;
-    let location = coverage.folder_of(log);
+    let location = coverage.partition_dir_of(log);
     if let Some((folder, base)) = location {
         walk = walk.within(base, folder.logs_after(base).next());
     }

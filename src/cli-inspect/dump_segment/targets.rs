@@ -48,8 +48,8 @@ impl Discovered {
         let mut found = Self::default();
         for path in paths {
             let before = found.targets.len();
-            let is_folder = path.as_os_str() != "-" && (path.is_dir() || disk.list(path).is_ok());
-            if is_folder {
+            let is_dir = path.as_os_str() != "-" && (path.is_dir() || disk.list(path).is_ok());
+            if is_dir {
                 found.folder(disk, path, output);
             } else {
                 match named(disk, path) {
@@ -85,12 +85,12 @@ impl Discovered {
                     self.fail(format!("{}: not a regular file", path.display()), output);
                 }
                 Some(content) => files.push(Target::new(path, content, partition.clone())),
-                None if entry.is_folder => folders.push(path),
+                None if entry.is_dir => folders.push(path),
                 None if Content::is_socket(&entry.name) => {}
                 None => self.ignored.push(path),
             }
         }
-        files.sort_by_key(|target| target.content.place());
+        files.sort_by_key(|target| target.content.sort_key());
         self.targets.append(&mut files);
         for folder in folders {
             self.folder(disk, &folder, output);
@@ -145,21 +145,20 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
 /// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
 fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
     let folder = std::env::temp_dir();
-    let in_folder = |error: io::Error| {
+    let in_dir = |error: io::Error| {
         io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", folder.display()))
     };
     let path = folder.join(format!("klamm-{}", random::id()));
-    let mut copy =
-        OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_folder)?;
+    let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_dir)?;
     let file = disk.open(&path, Access::Read);
-    std::fs::remove_file(&path).map_err(in_folder)?;
-    let file = file.map_err(in_folder)?;
-    let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_folder)?;
+    std::fs::remove_file(&path).map_err(in_dir)?;
+    let file = file.map_err(in_dir)?;
+    let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_dir)?;
     if probed == PIPE_PROBE_BYTES {
         if first_intact(&file, u64::MAX)?.is_none() {
             return Err(io::Error::other(format!("its first {probed} bytes contain no record batch")));
         }
-        io::copy(stream, &mut copy).map_err(in_folder)?;
+        io::copy(stream, &mut copy).map_err(in_dir)?;
     }
     Ok(file)
 }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use klamm_record::{BatchHeader, Scratch};
 use klamm_storage::disk::Disk;
 use klamm_storage::inspect::{Content, LogWalk, RawBatch, Step, TransactionIndexFile};
-use klamm_storage::place::{Suffix, file_name};
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::verify::{Compaction, read_marker};
 use klamm_types::{Offset, ProducerId};
 

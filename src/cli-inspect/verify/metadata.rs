@@ -9,10 +9,12 @@ use klamm_metadata::{ConfigResource, Image, PartitionRegistration, Replay};
 use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
-use klamm_record::{Batch, ControlKey, ControlType, InflateLimits};
+use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
 use klamm_storage::disk::read_small;
 use klamm_storage::reader::LogReader;
-use klamm_storage::verify::{Finding, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, Remedy};
+use klamm_storage::verify::{
+    Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
+};
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 
@@ -26,20 +28,20 @@ pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
 }
 
 /// Loads the metadata log; `None` if there is none. An unreadable log also yields a finding.
-pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(Known, Option<Finding>)> {
+pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetadata, Option<Finding>)> {
     const ADVICE: &str = "if --repair fixes nothing else in this folder, replace it with that of a backup or of \
     another controller";
     let folder = metadata_folder(directory);
     if !matches!(disk.stat(&folder), Ok(Some(_))) {
         return None;
     }
-    let log = LogReader::in_folder(Arc::clone(disk), &folder);
+    let log = LogReader::in_dir(Arc::clone(disk), &folder);
     let (mut known, finding) = match read_image(&**disk, &log) {
         Ok(image) => (known(&image), None),
         Err(error) => {
             let what = format!("the cluster's metadata cannot be read: {error:#}");
-            let known = Known { is_unreadable: true, ..Known::default() };
-            (known, Some(Finding::damage(folder.clone(), what, Remedy::Person(ADVICE))))
+            let known = KnownMetadata { is_unreadable: true, ..KnownMetadata::default() };
+            (known, Some(Finding::damage(folder.clone(), what, Remedy::Manual(ADVICE))))
         }
     };
     known.quorum = quorum_of(&log);
@@ -69,7 +71,7 @@ fn quorum_of(log: &LogReader) -> KnownQuorum {
 
 /// Applies a control batch; `None` if one of its records is unreadable.
 fn take_batch(quorum: &mut KnownQuorum, batch: &Batch) -> Option<()> {
-    for record in batch.records(&InflateLimits::default()).ok()? {
+    for record in batch.records(&DecompressionLimits::default()).ok()? {
         let record = record.ok()?;
         let kind = record.key.as_deref().and_then(ControlKey::parse).map(|key| key.kind);
         let mut value = Decoder::new(record.value?);
@@ -121,7 +123,7 @@ fn known_partition(partition: &PartitionRegistration) -> KnownPartition {
     }
 }
 
-fn known(image: &Image) -> Known {
+fn known(image: &Image) -> KnownMetadata {
     let default = image.configs(&ConfigResource::cluster_default());
     let default = default.get(CLEANUP_POLICY_DEFAULT);
     let topics = image.topics().iter().map(|topic| {
@@ -143,5 +145,5 @@ fn known(image: &Image) -> Known {
         .brokers()
         .iter()
         .map(|(id, broker)| (*id, KnownBroker { epoch: broker.epoch, directories: broker.log_dirs.clone() }));
-    Known { topics: topics.collect(), brokers: brokers.collect(), ..Known::default() }
+    KnownMetadata { topics: topics.collect(), brokers: brokers.collect(), ..KnownMetadata::default() }
 }

@@ -112,7 +112,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return compare(args, bootstrap, output);
     }
     if let Some(bootstrap) = implied_cluster(args) {
-        output.say(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
+        output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
     let paths = paths::resolve(&args.dir, &args.paths);

@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_storage::inspect::Content;
-use klamm_storage::reader::PartitionFolder;
+use klamm_storage::reader::PartitionDir;
 use klamm_storage::verify::{
-    Counts, Finding, Findings, Known, LogCheck, LogOutcome, Node, Plan, RegularFiles, Remedy, Severity,
-    State, Surveyed, folder_of, is_log_directory, state_of,
+    Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
+    RegularFiles, Remedy, Severity, State, is_log_directory, partition_dir_of, state_of,
 };
 use klamm_storage::{Disk, RealDisk};
 
@@ -38,7 +38,8 @@ impl Target {
         let path = std::path::absolute(path)?;
         if disk.list(&path).is_err() {
             disk.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
-            let folder = folder_of(&path).or_else(|| path.parent().map(Path::to_owned)).unwrap_or_default();
+            let folder =
+                partition_dir_of(&path).or_else(|| path.parent().map(Path::to_owned)).unwrap_or_default();
             return Ok(Self::File { folder, file: path });
         }
         let holds_batches = || -> io::Result<bool> {
@@ -47,7 +48,7 @@ impl Target {
                 .iter()
                 .any(|entry| matches!(Content::of(&entry.name), Some(Content::Log(_)))))
         };
-        let is_partition = PartitionFolder::parse(&path).is_some() || holds_batches()?;
+        let is_partition = PartitionDir::parse(&path).is_some() || holds_batches()?;
         Ok(if is_partition && !is_log_directory(disk, &path)? {
             Self::Partition(path)
         } else {
@@ -67,16 +68,16 @@ impl Target {
         match self {
             Self::Directory(path) => Some(path),
             Self::Partition(path) => path.parent(),
-            Self::File { folder, .. } if PartitionFolder::parse(folder).is_some() => folder.parent(),
+            Self::File { folder, .. } if PartitionDir::parse(folder).is_some() => folder.parent(),
             Self::File { folder, .. } => Some(folder),
         }
     }
 
-    fn plan(&self, disk: &Arc<dyn Disk>, known: Option<&Known>) -> io::Result<Plan> {
+    fn plan(&self, disk: &Arc<dyn Disk>, known: Option<&KnownMetadata>) -> io::Result<Plan> {
         match self {
             Self::Directory(path) => Plan::directory(disk, path, known),
             Self::Partition(path) => Plan::partition(disk, path, known),
-            Self::File { folder, .. } if PartitionFolder::parse(folder).is_some() => {
+            Self::File { folder, .. } if PartitionDir::parse(folder).is_some() => {
                 Plan::partition(disk, folder, known)
             }
             Self::File { folder, .. } => Plan::files(disk, folder, known),
@@ -143,7 +144,7 @@ impl Checked {
     /// The findings about log directories of the node that were not given.
     pub(super) fn absent_directories(&self) -> impl Iterator<Item = &Finding> {
         let is_absence =
-            |finding: &&Finding| finding.file == self.target && matches!(finding.remedy, Remedy::Person(_));
+            |finding: &&Finding| finding.file == self.target && matches!(finding.remedy, Remedy::Manual(_));
         self.findings.iter().filter(|_| self.is_whole).filter(is_absence)
     }
 
@@ -180,7 +181,7 @@ pub struct Pass {
     pub failed: Vec<String>,
     missing: Vec<String>,
     /// The metadata of each directory's node.
-    known: BTreeMap<PathBuf, Arc<Known>>,
+    known: BTreeMap<PathBuf, Arc<KnownMetadata>>,
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
 }
@@ -217,7 +218,7 @@ impl Pass {
     }
 
     /// The metadata of a directory's node, if it has a metadata log.
-    pub(super) fn known(&self, directory: &Path) -> Option<Arc<Known>> {
+    pub(super) fn known(&self, directory: &Path) -> Option<Arc<KnownMetadata>> {
         self.known.get(directory).map(Arc::clone)
     }
 
@@ -241,7 +242,8 @@ impl Pass {
         self.together.clear();
         let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
         // An unreadable directory is reported when it is checked.
-        let surveyed = directories.into_iter().filter_map(|path| Surveyed::read(&*self.disk, path).ok());
+        let surveyed =
+            directories.into_iter().filter_map(|path| DirectoryListing::read(&*self.disk, path).ok());
         for node in Node::all(surveyed.collect()) {
             let mut known = None;
             if let Some(directory) = node.metadata_directory()
@@ -295,22 +297,22 @@ impl Pass {
         let mut plan = target.plan(&self.disk, known)?;
         let mut checked = Checked::in_directory(target, plan.state());
         let mut logs = plan.take_logs();
-        logs.retain(|log| folders.is_none_or(|folders| folders.contains(log.folder())));
+        logs.retain(|log| folders.is_none_or(|folders| folders.contains(log.dir())));
         for (log, error) in self.read_logs(&logs, output) {
-            self.failed.push(format!("{}: {error}", logs[log].folder().display()));
+            self.failed.push(format!("{}: {error}", logs[log].dir().display()));
         }
         for log in logs {
             let mut outcome = log.finish();
             checked.add_log(&outcome);
             let mut findings = std::mem::take(&mut outcome.findings);
             findings.append(plan.conclude(&outcome, known));
-            outcome.leave_with_folder(&mut findings);
+            outcome.mark_skipped_repairs(&mut findings);
             checked.add_findings(findings);
             checked.outcomes.push(outcome);
         }
         checked.files += plan.own_files();
         checked.is_whole = plan.is_whole && folders.is_none();
-        checked.add_findings(plan.own_findings(known));
+        checked.add_findings(plan.directory_findings(known));
         let together = target.directory().and_then(|path| self.together.get(path));
         let mut findings = Findings::default();
         for finding in together.into_iter().flatten() {

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use klamm_storage::reader::{FolderKind, PartitionFolder};
+use klamm_storage::reader::{DirKind, PartitionDir};
 use klamm_storage::verify::is_log_directory;
 use klamm_storage::{Disk, RealDisk};
 
@@ -46,11 +46,11 @@ fn in_directory(disk: &dyn Disk, directory: &Path, name: &Path) -> Vec<PathBuf> 
         return vec![path];
     }
     let entries = disk.list(directory).unwrap_or_default();
-    let folders = entries.iter().filter(|entry| entry.is_folder);
-    let mut folders: Vec<PartitionFolder> = folders
-        .filter_map(|entry| PartitionFolder::parse(&directory.join(&entry.name)))
+    let folders = entries.iter().filter(|entry| entry.is_dir);
+    let mut folders: Vec<PartitionDir> = folders
+        .filter_map(|entry| PartitionDir::parse(&directory.join(&entry.name)))
         .filter(|folder| {
-            folder.kind == FolderKind::Current && name.as_os_str() == folder.partition.topic.as_str()
+            folder.kind == DirKind::Current && name.as_os_str() == folder.partition.topic.as_str()
         })
         .collect();
     folders.sort_by_key(|folder| folder.partition.partition);

@@ -13,7 +13,8 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
 use klamm_storage::verify::{
-    Done, Facts, Finding, RegularFiles, Remedy, State, mend_checkpoints, mend_folder, mend_own, state_of,
+    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, State, repair_checkpoints,
+    repair_directory_files, repair_partition, state_of,
 };
 use klamm_types::{Clock, SystemClock};
 
@@ -49,7 +50,7 @@ pub(super) fn run(
     }
     let mut found = pass.run(output);
     for _ in 0..ROUNDS_MAX {
-        let is_repairable = |finding: &Finding| finding.remedy.mends();
+        let is_repairable = |finding: &Finding| finding.remedy.is_repairable();
         if !found.iter().any(|one| one.findings.iter().any(is_repairable)) {
             break;
         }
@@ -94,20 +95,20 @@ struct Repair {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     state: State,
-    done: Vec<Done>,
+    done: Vec<RepairAction>,
     /// The directories of the logs that were repaired.
     mended: BTreeSet<PathBuf>,
 }
 
 impl Repair {
     fn run(&mut self, pass: &mut Pass, found: &Checked, output: &Output) -> anyhow::Result<()> {
-        if !found.findings.iter().any(|finding| finding.remedy.mends()) {
+        if !found.findings.iter().any(|finding| finding.remedy.is_repairable()) {
             return Ok(());
         }
         let known = pass.known(&self.directory);
         let facts = match self.state {
             State::Copy => None,
-            _ => Some(Facts::read(&*self.disk, &self.directory, known.as_deref())?),
+            _ => Some(DirectoryInfo::read(&*self.disk, &self.directory, known.as_deref())?),
         };
         let mark = self.directory.join(CLEAN_SHUTDOWN_FILE);
         let marked = read_small(&*self.disk, &mark)?;
@@ -116,12 +117,12 @@ impl Repair {
             self.disk.remove_file(&mark)?;
             self.disk.sync_dir(&self.directory)?;
         }
-        self.done.extend(mend_own(&*self.disk, &self.directory, &found.findings)?);
+        self.done.extend(repair_directory_files(&*self.disk, &self.directory, &found.findings)?);
         self.repair_logs(found, facts.as_ref())?;
         if let Some(facts) = &facts {
             let again = pass.run(output);
             for one in again.iter().filter(|one| one.target == found.target) {
-                self.mend_checkpoints(one, found, facts, pass)?;
+                self.repair_checkpoints(one, found, facts, pass)?;
             }
         }
         if let Some(bytes) = marked {
@@ -130,28 +131,28 @@ impl Repair {
         Ok(())
     }
 
-    fn repair_logs(&mut self, one: &Checked, facts: Option<&Facts>) -> anyhow::Result<()> {
+    fn repair_logs(&mut self, one: &Checked, facts: Option<&DirectoryInfo>) -> anyhow::Result<()> {
         for log in &one.outcomes {
-            let of_log = |finding: &&Finding| finding.file.parent() == Some(&*log.folder);
+            let of_log = |finding: &&Finding| finding.file.parent() == Some(&*log.dir);
             let findings: Vec<&Finding> = one.findings.iter().filter(of_log).collect();
-            if !findings.iter().any(|finding| finding.remedy.mends()) {
+            if !findings.iter().any(|finding| finding.remedy.is_repairable()) {
                 continue;
             }
             let now_ms = SystemClock::new().now_ms();
-            let done = mend_folder(&self.disk, &log.folder, &findings, log, facts, now_ms)?;
+            let done = repair_partition(&self.disk, &log.dir, &findings, log, facts, now_ms)?;
             if !done.is_empty() {
-                self.mended.insert(log.folder.clone());
+                self.mended.insert(log.dir.clone());
             }
             self.done.extend(done);
         }
         Ok(())
     }
 
-    fn mend_checkpoints(
+    fn repair_checkpoints(
         &mut self,
         again: &Checked,
         before: &Checked,
-        facts: &Facts,
+        facts: &DirectoryInfo,
         pass: &Pass,
     ) -> anyhow::Result<()> {
         // Checkpoints cover all partitions, so they cannot be rebuilt from a partial check.
@@ -160,7 +161,7 @@ impl Repair {
         }
         let was_clean = self.state == State::Clean;
         let known = pass.known(&self.directory);
-        let done = mend_checkpoints(
+        let done = repair_checkpoints(
             &*self.disk,
             facts,
             was_clean,
@@ -187,7 +188,7 @@ impl Repair {
         replace_file(&*self.disk, mark, &fresh)?;
         if let Some(epoch) = due {
             let what = format!("broker epoch {epoch} written, where {} stood", parse_clean_shutdown(bytes));
-            self.done.push(Done { file: mark.to_owned(), what });
+            self.done.push(RepairAction { file: mark.to_owned(), what });
         }
         Ok(())
     }

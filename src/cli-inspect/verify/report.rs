@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_storage::verify::{Done, Finding, Severity};
+use klamm_storage::verify::{Finding, RepairAction, Severity};
 use klamm_types::ByteSize;
 use serde_json::json;
 
@@ -77,8 +77,8 @@ pub(super) fn conclude(
 }
 
 /// Prints the changes that a repair made.
-pub(super) fn done(done: &[Done], shown: ReportOptions, output: &mut Output) -> std::io::Result<()> {
-    for Done { file, what } in done {
+pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Output) -> std::io::Result<()> {
+    for RepairAction { file, what } in done {
         if shown.json {
             output.json(&json!({"mended": file.display().to_string(), "what": what}))?;
         } else {
@@ -103,7 +103,7 @@ fn as_json(finding: &Finding) -> serde_json::Value {
         "offset": finding.offset.map(|offset| offset.0),
         "what": finding.what,
         "remedy": finding.remedy.to_string(),
-        "mendable": finding.remedy.mends(),
+        "mendable": finding.remedy.is_repairable(),
     })
 }
 

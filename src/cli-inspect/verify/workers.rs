@@ -2,7 +2,7 @@
 
 use std::io;
 
-use klamm_storage::verify::{LogCheck, Tools};
+use klamm_storage::verify::{LogCheck, ScanBuffers};
 use parking_lot::{Condvar, Mutex};
 
 /// How many units of a log, per thread, may be read ahead of the oldest unmerged one. Their results are held in memory.
@@ -49,7 +49,7 @@ pub(super) fn read_all(
     let failed = Mutex::new(Vec::new());
     let units: usize = logs.iter().map(LogCheck::unit_count).sum();
     let work = || {
-        let mut tools = Tools::default();
+        let mut tools = ScanBuffers::default();
         while let Some((log, unit)) = queue.next() {
             if let Err(error) = logs[log].read(unit, &mut tools, progress) {
                 failed.lock().push((log, error));

@@ -22,7 +22,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Subcommand;
-use klamm_cli_base::args::{ClientProperties, Connection, Target, Timeout, WHERE_TO};
+use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Target, Timeout};
 use klamm_cli_base::embedded::Embedded;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
@@ -91,16 +91,16 @@ struct CommonArgs {
     json: bool,
 
     /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
-    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = WHERE_TO)]
+    #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     bootstrap: Option<String>,
 
     /// Benchmark an in-process broker on this log directory [env: KLAMM_DIR]
-    #[arg(short, long, value_name = "DIR", help_heading = WHERE_TO)]
+    #[arg(short, long, value_name = "DIR", help_heading = CONNECTION_HEADING)]
     dir: Option<PathBuf>,
 
     /// Fail if no broker responds within this time
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration,
-          help_heading = WHERE_TO)]
+          help_heading = CONNECTION_HEADING)]
     timeout: Duration,
 
     #[command(flatten)]

@@ -9,7 +9,7 @@ use klamm_cli_base::groups::delete_group;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{
-    Acknowledge, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
+    AcknowledgeType, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
 };
 use klamm_types::{ByteSize, TopicName, TopicPartition, random};
 use tokio::sync::watch;
@@ -156,7 +156,7 @@ impl<'a> Member<'a> {
         let mut connection = args.shared.connection();
         // A cluster's first share group waits for two internal topics.
         connection.timeout.is_given = false;
-        let group = Group::new(&runtime.block_on(connection.cluster(&mut Output::nowhere()))?, name);
+        let group = Group::new(&runtime.block_on(connection.cluster(&mut Output::discard()))?, name);
         let mode = if args.record_limit { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
         let consumer = ShareConsumer::new(&group, &args.shared.topics, &ConsumerOptions::default(), mode);
         Ok(Self { args, runtime, group, consumer, left: Arc::clone(left), origin })
@@ -180,7 +180,7 @@ impl<'a> Member<'a> {
             });
             match event.transpose()? {
                 Some(ShareEvent::Acquired(all)) => return Ok(Some(all)),
-                Some(ShareEvent::Trouble(why) | ShareEvent::Unconfirmed(why)) => bail!(why),
+                Some(ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why)) => bail!(why),
                 None => ensure!(
                     deadline.is_some() || *left.borrow() < before,
                     "{before} offsets were not delivered"
@@ -209,7 +209,7 @@ impl Worker for &mut Member<'_> {
                 read.map_err(|(_, error)| error)?;
             }
             for (span, _) in all.iter().flat_map(|acquired| &acquired.spans) {
-                self.consumer.acknowledge(*span, Acknowledge::Accept);
+                self.consumer.acknowledge(*span, AcknowledgeType::Accept);
                 records += span.count();
             }
             // At a rate the senders count.

@@ -87,7 +87,7 @@ pub(super) fn serve(address: &str, scrapes: Scrapes, output: &mut Output) -> any
     block_on(0, async {
         let mut signals = Signals::all()?;
         let listener = listen(address).await.with_context(|| format!("cannot listen on {address}"))?;
-        output.say(format_args!(
+        output.info(format_args!(
             "metrics of {} at http://{}{METRICS}",
             scrapes.bootstrap,
             listener.local_addr()?
@@ -122,7 +122,7 @@ mod tests {
     use klamm_protocol::ApiKey;
     use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
     use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
-    use klamm_test_support::mock_broker::{Asked, Reply, kafka_2_4};
+    use klamm_test_support::mock_broker::{MockRequest, MockResponse, kafka_2_4};
 
     use super::*;
 
@@ -130,7 +130,7 @@ mod tests {
     async fn scrapes_at_the_same_time_share_one_round_and_later_ones_ask_anew() {
         let rounds = Arc::<AtomicUsize>::default();
         let count = Arc::clone(&rounds);
-        let script = move |asked: Asked| -> Reply {
+        let script = move |asked: MockRequest| -> MockResponse {
             match asked.key() {
                 ApiKey::ListGroups => {
                     count.fetch_add(1, Ordering::SeqCst);

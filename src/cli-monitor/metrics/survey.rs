@@ -69,7 +69,7 @@ impl Survey {
             match found {
                 Ok(found) => {
                     self.groups.extend(found.groups);
-                    self.troubles.extend(found.troubles.iter().map(ToString::to_string));
+                    self.troubles.extend(found.errors.iter().map(ToString::to_string));
                 }
                 Err(error) => {
                     if matches!(error, ClientError::Connection(_)) {

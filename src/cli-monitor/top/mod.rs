@@ -77,7 +77,7 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster_with(output, |options| {
-            options.patience = BROKER_TIMEOUT;
+            options.liveness_timeout = BROKER_TIMEOUT;
             options.limit(args.connection.timeout.time);
         });
         let poller = Poller::new(cluster.await?, args.interval);

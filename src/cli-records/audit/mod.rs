@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_client::{Fetched, Pulled, Reading};
+use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration, parse_time};
 use serde_json::json;
@@ -142,18 +142,18 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
     let (mut ledger, mut invalid) = (Ledger::default(), 0u64);
     while let Some(pulled) = consumer.next().await {
         match pulled {
-            Pulled::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
+            ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
             // A read with an end offset is never restarted or delayed.
-            Pulled::Ended(_) | Pulled::MadeAgain { .. } | Pulled::Delayed(..) => {}
-            Pulled::Jumped { partition, from, to } => output.warn(format_args!(
+            ConsumerEvent::Ended(_) | ConsumerEvent::TopicRecreated { .. } | ConsumerEvent::Delayed(..) => {}
+            ConsumerEvent::PositionReset { partition, from, to } => output.warn(format_args!(
                 "{partition}: the counts at offsets {from}-{} are already deleted",
                 to.saturating_sub(1)
             )),
-            Pulled::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
-            Pulled::Damage(partition, text) | Pulled::Failure(partition, text) => {
+            ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
+            ConsumerEvent::Damage(partition, text) | ConsumerEvent::Failure(partition, text) => {
                 anyhow::bail!("{partition}: {text}")
             }
-            Pulled::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
+            ConsumerEvent::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
         }
     }
     if invalid > 0 {
@@ -167,7 +167,7 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
 /// Adds the counts in `fetched`. Returns the number of records that are not valid counts.
 fn take(ledger: &mut Ledger, fetched: &Fetched) -> anyhow::Result<u64> {
     let mut invalid = 0;
-    let read = fetched.read(&mut Reading::default(), |_, record| {
+    let read = fetched.read(&mut ReadState::default(), |_, record| {
         let count = record.value.and_then(|value| serde_json::from_slice::<Count>(value).ok());
         match count.filter(|count| count.audit == VERSION) {
             Some(count) => ledger.take(count),

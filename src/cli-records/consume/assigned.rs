@@ -8,7 +8,7 @@ use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{Assignment, ClientConfig, Consumer, Fetched, Pulled};
+use klamm_client::{Assignment, ClientConfig, Consumer, ConsumerEvent, Fetched};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::filter::Filter;
@@ -29,13 +29,13 @@ pub(super) fn run(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let clock: Arc<dyn Clock> = SystemClock::new();
-    for name in &config.only_in_groups {
+    for name in &config.group_only_properties {
         output.warn(format_args!("{name} has no effect without '-g GROUP'"));
     }
     if args.connection.timeout.is_given {
         config.client.leader_timeout = Some(args.connection.timeout.time);
     }
-    config.consumer.is_patient = !args.connection.timeout.is_given;
+    config.consumer.retries_forever = !args.connection.timeout.is_given;
     let read_options = read_options(args, clock.now_ms())?;
     printer.selection.filters.extend(read_options.range.window().map(Filter::Timestamp));
     if printer.is_done() {
@@ -83,7 +83,7 @@ struct Reader<'a> {
 }
 
 enum Next {
-    Pulled(Pulled),
+    ConsumerEvent(ConsumerEvent),
     /// A metadata refresh is due.
     Time,
     Stop,
@@ -127,8 +127,9 @@ impl Reader<'_> {
     ) -> Vec<Assignment> {
         let offline = self.runtime.block_on(self.source.offline(found));
         found.retain(|partition| !offline.contains_key(partition));
-        let is_patient = matches!(&self.source, Source::Cluster { options, .. } if options.is_patient);
-        if is_patient
+        let retries_forever =
+            matches!(&self.source, Source::Cluster { options, .. } if options.retries_forever);
+        if retries_forever
             && !read_options.ends
             && read_options.tail.is_none()
             && read_options.range == Range::default()
@@ -158,11 +159,11 @@ impl Reader<'_> {
             if read_options.ends { Duration::MAX } else { self.clock.elapsed() + METADATA_REFRESH_INTERVAL };
         while !printer.is_done() {
             match self.next(&mut consumer, refresh_at)? {
-                Next::Pulled(pulled) => {
-                    if let Pulled::Data(fetched) = &pulled {
+                Next::ConsumerEvent(pulled) => {
+                    if let ConsumerEvent::Data(fetched) = &pulled {
                         self.print(fetched, printer)?;
                     }
-                    if !read_options.ends && matches!(pulled, Pulled::MadeAgain { .. }) {
+                    if !read_options.ends && matches!(pulled, ConsumerEvent::TopicRecreated { .. }) {
                         refresh_at = Duration::ZERO;
                     }
                     self.report(&pulled);
@@ -202,7 +203,7 @@ impl Reader<'_> {
             return Ok(Next::Time);
         }
         if let Some(pulled) = consumer.try_next() {
-            return Ok(Next::Pulled(pulled));
+            return Ok(Next::ConsumerEvent(pulled));
         }
         self.output.flush_all()?;
         let idle_at = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
@@ -210,7 +211,7 @@ impl Reader<'_> {
         runtime.block_on(async {
             tokio::select! {
                 biased;
-                pulled = consumer.next() => Ok(pulled.map_or(Next::Stop, Next::Pulled)),
+                pulled = consumer.next() => Ok(pulled.map_or(Next::Stop, Next::ConsumerEvent)),
                 () = interrupt.wait() => Ok(Next::Stop),
                 closed = output.closed() => Err(closed.into()),
                 () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Stop),
@@ -219,9 +220,9 @@ impl Reader<'_> {
         })
     }
 
-    fn report(&mut self, pulled: &Pulled) {
+    fn report(&mut self, pulled: &ConsumerEvent) {
         self.notices.report(pulled, self.output);
-        if matches!(pulled, Pulled::Data(_)) {
+        if matches!(pulled, ConsumerEvent::Data(_)) {
             self.idle_since = self.clock.elapsed();
         }
     }
@@ -303,8 +304,8 @@ impl Reader<'_> {
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
         let mut consumer = self.start(round)?;
-        while let Next::Pulled(pulled) = self.next(&mut consumer, Duration::MAX)? {
-            if let Pulled::Data(fetched) = &pulled {
+        while let Next::ConsumerEvent(pulled) = self.next(&mut consumer, Duration::MAX)? {
+            if let ConsumerEvent::Data(fetched) = &pulled {
                 let taken = printer.collect(fetched, (tail, reported), self.output);
                 taken.map_err(|error| self.notices.explain(error, fetched, self.output))?;
             }
@@ -319,20 +320,23 @@ fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
 }
 
 /// Updates `cursors` so that a new consumer would resume at the current one's position.
-fn advance(cursors: &mut Cursors, pulled: Pulled) {
+fn advance(cursors: &mut Cursors, pulled: ConsumerEvent) {
     let (partition, (start, epoch)) = match pulled {
-        Pulled::Data(fetched) => {
+        ConsumerEvent::Data(fetched) => {
             let Ok(topic) = TopicName::new(&fetched.topic) else { return };
             (TopicPartition::new(topic, fetched.partition), fetched.next_position())
         }
-        Pulled::Jumped { partition, to, .. } => (partition, (to, -1)),
-        Pulled::MadeAgain { partition, topic_id } => {
+        ConsumerEvent::PositionReset { partition, to, .. } => (partition, (to, -1)),
+        ConsumerEvent::TopicRecreated { partition, topic_id } => {
             return drop(cursors.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
         }
-        Pulled::Ended(partition) | Pulled::Failed(partition, _) => {
+        ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
             return drop(cursors.insert(partition, None));
         }
-        Pulled::Delayed(..) | Pulled::Warning(..) | Pulled::Damage(..) | Pulled::Failure(..) => return,
+        ConsumerEvent::Delayed(..)
+        | ConsumerEvent::Warning(..)
+        | ConsumerEvent::Damage(..)
+        | ConsumerEvent::Failure(..) => return,
     };
     if let Some(Some(cursor)) = cursors.get_mut(&partition) {
         (cursor.start, cursor.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::directory::{Directory, PartitionReader, added_readers, note_whole_topics};
-use klamm_client::{Assignment, Consumer, Pulled};
+use klamm_client::{Assignment, Consumer, ConsumerEvent};
 use klamm_types::{Clock, task};
 use tokio::sync::mpsc;
 
@@ -42,7 +42,7 @@ async fn run(
     mut readers: Vec<PartitionReader>,
     is_committed_only: bool,
     clock: Arc<dyn Clock>,
-    tell: mpsc::Sender<Pulled>,
+    tell: mpsc::Sender<ConsumerEvent>,
 ) {
     while !readers.is_empty() {
         let mut has_read = false;
@@ -54,10 +54,10 @@ async fn run(
                 continue;
             };
             has_read = true;
-            if let Pulled::MadeAgain { partition, .. } = &pulled {
+            if let ConsumerEvent::TopicRecreated { partition, .. } = &pulled {
                 recreated.insert(partition.topic.clone());
             }
-            if !matches!(pulled, Pulled::Ended(_) | Pulled::Failed(..)) {
+            if !matches!(pulled, ConsumerEvent::Ended(_) | ConsumerEvent::Failed(..)) {
                 still.push(reader);
             }
             if tell.send(pulled).await.is_err() {

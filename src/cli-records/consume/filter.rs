@@ -67,7 +67,7 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
-    use klamm_record::{BatchBuilder, BatchRef, Compression, HeaderRef, InflateLimits, Scratch};
+    use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, HeaderRef, Scratch};
 
     use super::*;
 
@@ -78,7 +78,7 @@ mod tests {
         let bytes = builder.build().unwrap();
         let mut scratch = Scratch::new();
         let batch = BatchRef::first(&bytes).unwrap();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         Filter::parse(text).unwrap().holds("orders", &records.next().unwrap().unwrap())
     }
 

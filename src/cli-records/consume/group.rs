@@ -15,8 +15,8 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{
-    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, Fetched, Group,
-    IsolationLevel, Membership, MembershipEvent, OffsetReset, Pulled, Subscription, Topics,
+    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, ConsumerEvent, Fetched,
+    Group, IsolationLevel, Membership, MembershipEvent, OffsetReset, Subscription, Topics,
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
@@ -91,7 +91,7 @@ fn run_member(
     let mut member = Member {
         runtime,
         notices: Notices::new(&config.client, Some(group.id())),
-        is_patient: session.is_patient,
+        retries_forever: session.retries_forever,
         cluster,
         group,
         membership,
@@ -125,7 +125,7 @@ fn run_member(
 
 enum Next {
     Event(MembershipEvent),
-    Pulled(Pulled),
+    ConsumerEvent(ConsumerEvent),
     /// A commit is due, or a check of the other members or of stdout.
     Time,
     Stop,
@@ -157,7 +157,7 @@ struct Member<'a> {
     has_assignment: bool,
     commit_from: Duration,
     notices: Notices,
-    is_patient: bool,
+    retries_forever: bool,
     interrupt: Arc<Interrupt>,
     clock: Arc<dyn Clock>,
     output: &'a mut Output,
@@ -171,8 +171,8 @@ impl Member<'_> {
             self.membership.start_processing();
             match next {
                 Next::Event(event) => self.handle_rebalance(event)?,
-                Next::Pulled(pulled) => {
-                    if !matches!(pulled, Pulled::Delayed(..)) {
+                Next::ConsumerEvent(pulled) => {
+                    if !matches!(pulled, ConsumerEvent::Delayed(..)) {
                         self.idle_since = self.clock.elapsed();
                     }
                     self.take(pulled, printer)?;
@@ -204,11 +204,11 @@ impl Member<'_> {
             return Ok(Next::Event(event));
         }
         if let Some(rest) = self.unprinted.take() {
-            return Ok(Next::Pulled(Pulled::Data(rest)));
+            return Ok(Next::ConsumerEvent(ConsumerEvent::Data(rest)));
         }
         self.consumer.take_if(|consumer| consumer.is_over());
         if let Some(pulled) = self.consumer.as_mut().and_then(Consumer::try_next) {
-            return Ok(Next::Pulled(pulled));
+            return Ok(Next::ConsumerEvent(pulled));
         }
         self.flush()?;
         self.membership.start_waiting();
@@ -228,7 +228,7 @@ impl Member<'_> {
             tokio::select! {
                 biased;
                 event = membership.next() => Next::Event(event),
-                pulled = next_event(consumer) => Next::Pulled(pulled),
+                pulled = next_event(consumer) => Next::ConsumerEvent(pulled),
                 () = interrupt.wait() => Next::Stop,
                 _ = output.closed() => Next::Time,
                 () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Stop,
@@ -310,7 +310,9 @@ impl Member<'_> {
         }
         match self.begin(&partitions) {
             Ok(()) => self.restart(),
-            Err(error) if self.is_patient && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
+            Err(error)
+                if self.retries_forever && error.downcast_ref().is_some_and(ClientError::is_retriable) =>
+            {
                 if !has_warned {
                     self.output.warn(format_args!("{error:#}; retrying"));
                 }
@@ -405,16 +407,16 @@ impl Member<'_> {
         Ok(offsets)
     }
 
-    fn take(&mut self, pulled: Pulled, printer: &mut Printer) -> anyhow::Result<()> {
+    fn take(&mut self, pulled: ConsumerEvent, printer: &mut Printer) -> anyhow::Result<()> {
         // It is not an error if a topic that only matched a pattern is deleted.
-        if let Pulled::Failed(partition, _) = &pulled
+        if let ConsumerEvent::Failed(partition, _) = &pulled
             && !self.subscription.topics.contains(partition.topic.as_str())
             && self.is_topic_gone(partition)
         {
             self.positions.remove(std::slice::from_ref(partition));
             return Ok(());
         }
-        if let Pulled::Failed(
+        if let ConsumerEvent::Failed(
             _,
             ConsumeError::Client(error @ ClientError::Offline { is_permanent: true, .. }),
         ) = pulled
@@ -423,10 +425,12 @@ impl Member<'_> {
         }
         self.notices.report(&pulled, self.output);
         match pulled {
-            Pulled::Data(fetched) => self.print(fetched, printer)?,
-            Pulled::Ended(partition) | Pulled::Failed(partition, _) => self.positions.ended(&partition),
-            Pulled::Jumped { partition, to, .. } => self.positions.read(&partition, (to, -1)),
-            Pulled::MadeAgain { partition, topic_id } => {
+            ConsumerEvent::Data(fetched) => self.print(fetched, printer)?,
+            ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
+                self.positions.ended(&partition)
+            }
+            ConsumerEvent::PositionReset { partition, to, .. } => self.positions.read(&partition, (to, -1)),
+            ConsumerEvent::TopicRecreated { partition, topic_id } => {
                 self.positions.restart_for_new_topic(&partition, topic_id);
                 self.membership.refresh_topics();
             }

@@ -8,7 +8,7 @@ use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::embedded::Embedded;
 use klamm_cli_base::groups::report_unread_damage;
 use klamm_client::{
-    ClientConfig, Cluster, Consumer, Group, GroupOptions, MembershipError, Pulled, Subscription,
+    ClientConfig, Cluster, Consumer, ConsumerEvent, Group, GroupOptions, MembershipError, Subscription,
 };
 use klamm_protocol::ErrorCode;
 
@@ -21,7 +21,7 @@ pub(crate) struct GroupSession {
     pub(crate) cluster: Cluster,
     pub(crate) group: Group,
     /// Whether the member waits indefinitely for unavailable brokers.
-    pub(crate) is_patient: bool,
+    pub(crate) retries_forever: bool,
     embedded: Option<Embedded>,
 }
 
@@ -43,11 +43,11 @@ impl GroupSession {
                 options.session_timeout = DIRECTORY_SESSION_TIMEOUT;
             }
         }
-        config.consumer.is_patient = true;
-        let is_patient = !ends && !connection.timeout.is_given;
+        config.consumer.retries_forever = true;
+        let retries_forever = !ends && !connection.timeout.is_given;
         let (cluster, embedded) = connection.connect(config.client.clone()).await?;
-        let group = Group::new(&cluster, group).with_unlimited_retries(is_patient);
-        Ok(Self { cluster, group, is_patient, embedded })
+        let group = Group::new(&cluster, group).with_unlimited_retries(retries_forever);
+        Ok(Self { cluster, group, retries_forever, embedded })
     }
 
     /// A missing topic is an error if it is subscribed to by name; topics that match a pattern may appear later.
@@ -81,7 +81,7 @@ pub(crate) fn membership_failure(group: &Group, error: MembershipError) -> anyho
 }
 
 /// The next event of `consumer`. Never resolves if there is no consumer, or if it has finished.
-pub(crate) async fn next_event(consumer: &mut Option<Consumer>) -> Pulled {
+pub(crate) async fn next_event(consumer: &mut Option<Consumer>) -> ConsumerEvent {
     if let Some(consumer) = consumer
         && let Some(pulled) = consumer.next().await
     {

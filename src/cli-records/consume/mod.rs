@@ -180,7 +180,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // The printing thread fetches schemas between records, on this runtime.
     let asking = Runtime::new(1)?;
     if args.registry.named().is_some() || !args.conditions.is_empty() {
-        let found = asking.block_on(args.registry.found(&args.connection, output))?;
+        let found = asking.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
         let registry = found.named().map(|_| found.registry(&config)).transpose()?;
         printer.decoder = registry.map(|registry| Decoder::new(registry, asking.handle().clone()));
     }

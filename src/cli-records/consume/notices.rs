@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::denial::no_right;
+use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::trouble_with;
-use klamm_client::{ClientError, ClientOptions, ConsumeError, Fetched, Pulled};
+use klamm_cli_base::queries::partition_error_message;
+use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
 use klamm_record::batches;
 use klamm_types::{TopicName, TopicPartition, Uuid};
@@ -43,26 +43,28 @@ impl Notices {
         if self.has_damage && !self.has_failed { Exit::Damage } else { Exit::failed_if(self.has_failed) }
     }
 
-    pub(crate) fn report(&mut self, pulled: &Pulled, output: &mut Output) {
+    pub(crate) fn report(&mut self, pulled: &ConsumerEvent, output: &mut Output) {
         match pulled {
-            Pulled::Data(_) | Pulled::Ended(_) => {}
-            Pulled::Jumped { partition, from, to } => {
+            ConsumerEvent::Data(_) | ConsumerEvent::Ended(_) => {}
+            ConsumerEvent::PositionReset { partition, from, to } => {
                 output.warn(format_args!(
                     "{partition}: offset {from} is out of range; reading continues at {to}"
                 ));
             }
-            Pulled::MadeAgain { partition, topic_id } => self.recreated(partition, *topic_id, output),
-            Pulled::Delayed(partition, error) => self.delayed(partition, error, output),
-            Pulled::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
-            Pulled::Damage(partition, text) => {
+            ConsumerEvent::TopicRecreated { partition, topic_id } => {
+                self.recreated(partition, *topic_id, output)
+            }
+            ConsumerEvent::Delayed(partition, error) => self.delayed(partition, error, output),
+            ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
+            ConsumerEvent::Damage(partition, text) => {
                 self.has_damage = true;
                 output.error(format_args!("{partition}: {text}"));
             }
-            Pulled::Failure(partition, text) => {
+            ConsumerEvent::Failure(partition, text) => {
                 self.has_failed = true;
                 output.error(format_args!("{partition}: {text}"));
             }
-            Pulled::Failed(partition, error) => self.failed(partition, error, output),
+            ConsumerEvent::Failed(partition, error) => self.failed(partition, error, output),
         }
     }
 
@@ -106,7 +108,7 @@ impl Notices {
             return self.deleted(&partition.topic, output);
         }
         if !matches!(error, ClientError::NoBroker { .. }) {
-            return output.warn(format_args!("{}; retrying", trouble_with(partition, error)));
+            return output.warn(format_args!("{}; retrying", partition_error_message(partition, error)));
         }
         // A partition reports each outage once, so a second report from it means a new outage.
         if self.unreachable.is_empty() || self.unreachable.contains(partition) {
@@ -126,12 +128,13 @@ impl Notices {
             }
             ConsumeError::Refused(code @ ErrorCode::TopicAuthorizationFailed) => {
                 self.has_failed = true;
-                let lack = no_right(&self.client, "read", &format!("topic:{}", partition.topic));
+                let lack =
+                    not_authorized_message(&self.client, "read", &format!("topic:{}", partition.topic));
                 output.error(format_args!("{partition}: {lack} ({})", code.name()));
             }
             ConsumeError::Client(error) => {
                 self.has_failed = true;
-                output.error(trouble_with(partition, error));
+                output.error(partition_error_message(partition, error));
             }
             _ => {
                 self.has_failed = true;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::format::output::{FormatError, OutputFormat};
 use klamm_cli_base::format::terminal::{escape_from, escape_json};
-use klamm_cli_base::format::{BatchFacts, LogFacts, RecordView, json};
+use klamm_cli_base::format::{BatchInfo, LogOffsets, RecordView, json};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::{Decoded, Decoder};
-use klamm_client::{Fetched, Reading};
+use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, BatchHeader, RecordRef};
 use klamm_types::{Clock as _, SystemClock};
@@ -89,7 +89,7 @@ pub(super) struct Printer {
     pub(super) count_max: u64,
     /// `-u`.
     pub(super) is_unbuffered: bool,
-    pub(super) reading: Reading,
+    pub(super) reading: ReadState,
     /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
     /// The audit counts, which include records that were filtered out.
@@ -182,7 +182,7 @@ impl Printer {
             selection,
             count_max,
             is_unbuffered: false,
-            reading: Reading::default(),
+            reading: ReadState::default(),
             decoder: None,
             tally: None,
             printed: 0,
@@ -289,7 +289,7 @@ impl Printer {
     fn print_values(
         &mut self,
         fetched: &Fetched,
-        reading: &mut Reading,
+        reading: &mut ReadState,
         delimiter: &[u8],
         sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
@@ -323,7 +323,7 @@ impl Printer {
     fn print_records(
         &mut self,
         fetched: &Fetched,
-        reading: &mut Reading,
+        reading: &mut ReadState,
         sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let tally = self.tally.clone();
@@ -441,13 +441,13 @@ fn view<'a>(fetched: &'a Fetched, batch: &BatchHeader, record: &RecordRef<'a>) -
         value: record.value,
         is_decoded: (false, false),
         headers: record.headers.iter().collect(),
-        batch: BatchFacts {
+        batch: BatchInfo {
             leader_epoch: batch.leader_epoch.0,
             producer_id: batch.producer_id.0,
             producer_epoch: batch.producer_epoch.0,
             attributes: batch.attributes,
         },
-        log: LogFacts {
+        log: LogOffsets {
             log_start: fetched.log_start,
             last_stable: fetched.last_stable,
             high_watermark: fetched.high_watermark,

@@ -11,7 +11,7 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
-use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, trouble_with};
+use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, partition_error_message};
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
     Topics,
@@ -212,7 +212,8 @@ impl Source {
             Self::Cluster { cluster, options } => {
                 let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
                 for (partition, outcome) in offsets_at(cluster, partitions, timestamp, isolation).await {
-                    let found_here = outcome.map_err(|error| anyhow!(trouble_with(&partition, &error)))?;
+                    let found_here =
+                        outcome.map_err(|error| anyhow!(partition_error_message(&partition, &error)))?;
                     found.insert(partition, found_here.offset.map(|offset| offset.0));
                 }
             }

@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_client::{Assignment, Fetched, Reading};
+use klamm_client::{Assignment, Fetched, ReadState};
 use klamm_record::{BatchBuilder, BatchError, BatchHeader, Compression, ProducerState, RecordRef};
 use klamm_types::TopicPartition;
 
@@ -52,7 +52,7 @@ impl Tail {
     pub(super) fn take<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
-        reading: &mut Reading,
+        reading: &mut ReadState,
         mut wanted: impl FnMut(&RecordRef<'_>) -> Result<bool, E>,
     ) -> Result<(), E> {
         let read = fetched.read(reading, |batch, record| {

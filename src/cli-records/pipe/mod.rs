@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::configs::needed::has_topic;
+use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use klamm_client::{Assignment, Committed, Fetched, Reading};
+use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
@@ -69,7 +69,7 @@ struct PartitionState {
 #[derive(Default)]
 pub(super) struct Partitions {
     of: BTreeMap<TopicPartition, PartitionState>,
-    reading: Reading,
+    reading: ReadState,
 }
 
 impl Partitions {

@@ -15,8 +15,8 @@ use klamm_cli_base::format::input::{Splitter, Take};
 use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::output::Output;
 use klamm_client::{
-    Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, Group, Membership, MembershipEvent,
-    NewRecord, Producer, Pulled, Subscription, TopicHandle, TransactionError,
+    Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, ConsumerEvent, Group, Membership,
+    MembershipEvent, NewRecord, Producer, Subscription, TopicHandle, TransactionError,
 };
 use klamm_record::HeaderRef;
 use klamm_types::{Clock, TopicPartition, print_duration};
@@ -115,7 +115,7 @@ pub(super) struct State {
 enum Next {
     Event(MembershipEvent),
     Initialized(anyhow::Result<Vec<Start>>),
-    Pulled(Pulled),
+    ConsumerEvent(ConsumerEvent),
     Time,
 }
 
@@ -174,7 +174,7 @@ impl Processor<'_> {
             match self.next(wake_at).await {
                 Next::Event(event) => self.handle_rebalance(event).await?,
                 Next::Initialized(starts) => self.start_with(starts)?,
-                Next::Pulled(pulled) => self.take(pulled)?,
+                Next::ConsumerEvent(pulled) => self.take(pulled)?,
                 Next::Time if self.clock.elapsed() >= self.state.commit_at => {
                     self.commit_positions(|_| true).await;
                 }
@@ -220,7 +220,7 @@ impl Processor<'_> {
             event = self.membership.next() => Next::Event(event),
             () = self.interrupt.wait() => Next::Time,
             starts = await_starts(pending_starts) => Next::Initialized(starts),
-            pulled = next_event(consumer), if !is_full => Next::Pulled(pulled),
+            pulled = next_event(consumer), if !is_full => Next::ConsumerEvent(pulled),
             () = self.clock.wait_until(until) => Next::Time,
         }
     }
@@ -291,20 +291,22 @@ impl Processor<'_> {
         }
     }
 
-    fn take(&mut self, pulled: Pulled) -> anyhow::Result<()> {
+    fn take(&mut self, pulled: ConsumerEvent) -> anyhow::Result<()> {
         self.notices.report(&pulled, self.output);
         let assigned = &mut self.state.assigned;
         match pulled {
-            Pulled::Data(fetched) => {
+            ConsumerEvent::Data(fetched) => {
                 let about = format!("{}-{}", fetched.topic, fetched.partition);
                 let kept = assigned.keep(fetched, self.clock.elapsed());
                 kept.map_err(|(offset, error)| {
                     anyhow::anyhow!("{about}: the batch at offset {offset} is corrupt: {error}")
                 })?;
             }
-            Pulled::Ended(partition) | Pulled::Failed(partition, _) => assigned.ended(&partition),
-            Pulled::Jumped { partition, to, .. } => assigned.jumped(&partition, to),
-            Pulled::MadeAgain { partition, topic_id } => {
+            ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
+                assigned.ended(&partition)
+            }
+            ConsumerEvent::PositionReset { partition, to, .. } => assigned.jumped(&partition, to),
+            ConsumerEvent::TopicRecreated { partition, topic_id } => {
                 assigned.restart_for_new_topic(&partition, topic_id);
                 self.membership.refresh_topics();
             }
@@ -470,12 +472,12 @@ impl Processor<'_> {
         let mut at = 0;
         while at < pending.held.len() {
             let (taken, record) = match self.plan.splitter.take(&pending.held[at..], is_last) {
-                Take::More => break,
+                Take::Incomplete => break,
                 Take::Skip(taken) => {
                     at += taken;
                     continue;
                 }
-                Take::Wrong(_, why) => {
+                Take::Invalid(_, why) => {
                     return Err(AbortReason::Command(format!("wrote a malformed record: {why}")));
                 }
                 Take::Record(taken, record) => (taken, record),
@@ -501,8 +503,8 @@ impl Processor<'_> {
             })?;
             pending.records += 1;
             at += taken;
-            if !self.producer.has_room() {
-                self.producer.room().await;
+            if !self.producer.has_capacity() {
+                self.producer.wait_for_capacity().await;
             }
         }
         pending.held.drain(..at);

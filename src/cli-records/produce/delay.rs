@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use klamm_cli_base::configs::needed::{Settings, create_topic_with, has_topic, is_unknown_key};
+use klamm_cli_base::configs::required::{ResourceConfigs, create_topic_with, has_topic, is_unknown_key};
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
 use klamm_config::DELAY_ENABLE;
@@ -40,7 +40,7 @@ pub(super) async fn prepare_topic(
     output: &mut Output,
 ) -> anyhow::Result<()> {
     if !has_topic(cluster, topic).await? {
-        if Settings::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
+        if ResourceConfigs::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
             bail!(
                 "topic {topic} does not exist; create it with 'klamm topics create {topic} --config \
                  {DELAY_ENABLE}=true'"
@@ -51,7 +51,7 @@ pub(super) async fn prepare_topic(
             created => created?,
         }
     }
-    match Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await {
+    match ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None).await {
         Ok(settings) if settings.is(DELAY_ENABLE, "true") => {
             let now_ms = cluster.clock().now_ms();
             if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {
@@ -78,7 +78,7 @@ pub(super) async fn prepare_topic(
 }
 
 /// The topic's retention time, if it deletes records by age.
-fn retention_ms(settings: &Settings) -> Option<i64> {
+fn retention_ms(settings: &ResourceConfigs) -> Option<i64> {
     let deletes = settings.value("cleanup.policy")?.contains("delete");
     settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
 }

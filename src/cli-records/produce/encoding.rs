@@ -2,7 +2,7 @@
 //!
 //! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
-use klamm_cli_base::saved::{Mark, unmarked_utf16};
+use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
 
 /// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
@@ -19,8 +19,8 @@ const COMPRESSED: [(&[u8], &str, &str); 6] = [
 
 /// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
-    let (verb, encoding) = match (Mark::of(head), unmarked_utf16(head)) {
-        (Some(Mark::Utf16Little | Mark::Utf16Big), _) => ("is", "UTF-16"),
+    let (verb, encoding) = match (ByteOrderMark::of(head), unmarked_utf16(head)) {
+        (Some(ByteOrderMark::Utf16Little | ByteOrderMark::Utf16Big), _) => ("is", "UTF-16"),
         (_, Some(encoding)) if has_wide_line_ends(head) => ("looks like", encoding),
         _ => return Ok(()),
     };

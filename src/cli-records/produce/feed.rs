@@ -18,8 +18,8 @@ use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::saved::Mark;
 use klamm_cli_base::schemas::Encoder;
+use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
 use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
 use klamm_types::Clock;
@@ -311,10 +311,10 @@ impl Run<'_> {
     /// Examines the first bytes of an input. Returns false if more are needed.
     fn begin_input(&mut self, source: &mut Source) -> anyhow::Result<bool> {
         let (bytes, is_last) = source.bytes();
-        if !self.feed.splitter.skips_mark() {
+        if !self.feed.splitter.skips_bom() {
             return Ok(true);
         }
-        if !is_last && Mark::may_follow(bytes) {
+        if !is_last && ByteOrderMark::may_follow(bytes) {
             return Ok(false);
         }
         if self.feed.splitter.reads_text() {
@@ -328,8 +328,8 @@ impl Run<'_> {
                 self.output.warn(warning);
             }
         }
-        if Mark::of(bytes) == Some(Mark::Utf8) {
-            source.consume(Mark::Utf8.bytes().len());
+        if ByteOrderMark::of(bytes) == Some(ByteOrderMark::Utf8) {
+            source.consume(ByteOrderMark::Utf8.bytes().len());
         }
         Ok(true)
     }
@@ -343,7 +343,7 @@ impl Run<'_> {
         while (at < bytes.len() || whole_is_empty) && !self.is_over() {
             let rest = &bytes[at..];
             match self.feed.splitter.take(rest, is_last) {
-                Take::More => break,
+                Take::Incomplete => break,
                 Take::Skip(taken) => {
                     self.tag += 1;
                     at += taken;
@@ -364,11 +364,11 @@ impl Run<'_> {
                     }
                 }
                 // A format string cannot parse blank lines, but they are allowed at the end of the input.
-                Take::Wrong(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
+                Take::Invalid(0, _) if self.feed.splitter.reads_text() && rest.trim_ascii().is_empty() => {
                     at += if is_last { rest.len() } else { 0 };
                     break;
                 }
-                Take::Wrong(taken, why) => {
+                Take::Invalid(taken, why) => {
                     self.no_record(&rest[..taken], why);
                     anyhow::ensure!(
                         taken > 0,
@@ -470,7 +470,7 @@ impl Run<'_> {
                 self.reject(&error.to_string());
             }
         }
-        if self.producer.has_room() { Ok(()) } else { self.wait_for_capacity() }
+        if self.producer.has_capacity() { Ok(()) } else { self.wait_for_capacity() }
     }
 
     /// The record's topic; `None` if the record was rejected for lacking a usable one.
@@ -547,7 +547,7 @@ impl Run<'_> {
     fn wait_for_capacity(&mut self) -> anyhow::Result<()> {
         self.runtime.block_on(async {
             tokio::select! {
-                () = self.producer.room() => {}
+                () = self.producer.wait_for_capacity() => {}
                 () = self.interrupt.reached(1) => {}
             }
         });

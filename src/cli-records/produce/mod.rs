@@ -204,7 +204,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = Runtime::new(2)?;
     if args.schema.is_some() || args.key_schema.is_some() {
-        let named = runtime.block_on(args.registry.found(&args.connection, output))?;
+        let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
         let registry = named.registry(&config)?;
         let encoder = |subject: &Option<String>, message| {
             let encoder =

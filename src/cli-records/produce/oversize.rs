@@ -1,7 +1,7 @@
 //! Handles records that are too large: limits the input of one record, skips longer ones, and suggests the settings
 //! that would allow them.
 
-use klamm_cli_base::configs::needed::Settings;
+use klamm_cli_base::configs::required::ResourceConfigs;
 use klamm_cli_base::format::input::{Resume, Splitter};
 use klamm_client::ProducerOptions;
 use klamm_metadata::ConfigResourceType;
@@ -111,7 +111,7 @@ impl Run<'_> {
 
     /// The topic's `max.message.bytes`, if it can be described.
     fn topic_limit(&self, topic: &str) -> Option<usize> {
-        let settings = Settings::of(&self.cluster, (ConfigResourceType::Topic, topic), None);
+        let settings = ResourceConfigs::of(&self.cluster, (ConfigResourceType::Topic, topic), None);
         self.runtime.block_on(settings).ok()?.value("max.message.bytes")?.parse().ok()
     }
 
@@ -120,7 +120,7 @@ impl Run<'_> {
         let Some((topic, size)) = self.reporter.oversize.take() else { return };
         let needed = size.saturating_add(OVERHEAD_BYTES).next_multiple_of(1 << 20);
         if needed > 1 << 30 {
-            return self.output.say("no record can be larger than 1GiB: send the data in parts");
+            return self.output.info("no record can be larger than 1GiB: send the data in parts");
         }
         let mut lines = Vec::new();
         if self.topic_limit(&topic).is_none_or(|taken| taken < size) {
@@ -136,10 +136,10 @@ impl Run<'_> {
             lines.push(format!("klamm serve … --set socket.request.max.bytes={needed}"));
         }
         if !lines.is_empty() {
-            self.output.say("to send a record of this size:");
+            self.output.info("to send a record of this size:");
         }
         for line in lines {
-            self.output.say(format_args!("  {line}"));
+            self.output.info(format_args!("  {line}"));
         }
     }
 }

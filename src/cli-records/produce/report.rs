@@ -5,13 +5,13 @@ use std::collections::HashSet;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-use klamm_cli_base::denial::no_right;
+use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::output::write_decimal;
 use klamm_cli_base::output::Output;
 use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
 use klamm_protocol::ErrorCode;
-use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_record::{BatchRef, DecompressionLimits, Scratch};
 use parking_lot::Mutex;
 
 use super::extent::Extent;
@@ -235,7 +235,7 @@ impl Reporter {
         let except = if self.error_count > 0 { ", apart from the errors above" } else { "" };
         output.error(format_args!("{error}; {summary}{except}"));
         for line in details {
-            output.say(line);
+            output.info(line);
         }
     }
 
@@ -258,7 +258,7 @@ impl Reporter {
             (DeliveryCause::TransactionAborted, _) => {}
             (_, Some(code @ ErrorCode::TopicAuthorizationFailed)) => {
                 if self.denied.insert(Arc::clone(topic)) {
-                    let denial = no_right(&self.client, "write", &format!("topic:{topic}"));
+                    let denial = not_authorized_message(&self.client, "write", &format!("topic:{topic}"));
                     self.report_error(&format!("{denial} ({})", code.name()), output);
                 }
             }
@@ -339,7 +339,7 @@ impl Reporter {
 
     /// The records' timestamps, as they were sent.
     fn timestamps(&mut self, batch: &[u8]) -> Vec<i64> {
-        let limits = InflateLimits { floor_bytes: u64::MAX, ratio: 1 };
+        let limits = DecompressionLimits { floor_bytes: u64::MAX, ratio: 1 };
         let mut found = Vec::new();
         if let Ok(Ok(mut records)) =
             BatchRef::first(batch).map(|batch| batch.records(&limits, &mut self.scratch))

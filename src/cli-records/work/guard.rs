@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klamm_client::{Acknowledge, BrokerError, Group, OffsetRange};
+use klamm_client::{AcknowledgeType, BrokerError, Group, OffsetRange};
 use klamm_types::{TopicName, TopicPartition, plural};
 
 /// A queue of at most this many jobs is allowed to fail completely.
@@ -25,7 +25,7 @@ const DRAINED_AFTER: Duration = Duration::from_secs(3);
 pub(super) struct Verdict {
     /// Each job with its delivery count.
     pub(super) jobs: Vec<(OffsetRange, i16)>,
-    pub(super) acknowledge: Acknowledge,
+    pub(super) acknowledge: AcknowledgeType,
     /// If the command failed, a message with the job's offset and the exit status.
     pub(super) failure: Option<String>,
 }
@@ -169,7 +169,7 @@ mod tests {
         let job = |offset| (OffsetRange { partition: Default::default(), first: offset, last: offset }, 1);
         guard.hold(Verdict {
             jobs: (0..jobs).map(job).collect(),
-            acknowledge: Acknowledge::Reject,
+            acknowledge: AcknowledgeType::Reject,
             failure: None,
         });
         guard

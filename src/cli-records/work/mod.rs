@@ -141,7 +141,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     check(args)?;
     let format = args.format.as_deref().or(args.json.then_some(JSON)).map(|format| (format, "format"));
     let input_format = record_format_of(format, &args.delimiter, args.key_delimiter.as_deref())?;
-    let config = args.connection.client_config(&mut Output::nowhere())?;
+    let config = args.connection.client_config(&mut Output::discard())?;
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
         report_unread_damage_of(&dir, &args.group, &[TopicName::new(&args.topic)?])?;

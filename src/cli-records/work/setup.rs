@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::configs::needed::{Settings, create_topic_with, has_topic, set_for_group};
+use klamm_cli_base::configs::required::{ResourceConfigs, create_topic_with, has_topic, set_for_group};
 use klamm_cli_base::groups::describe;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::bounds_of;
@@ -37,7 +37,7 @@ pub(super) struct Queue {
 
 pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> anyhow::Result<Queue> {
     let (cluster, name, topic) = (group.cluster(), group.id(), &args.topic);
-    match cluster.home().await?.version_of::<ShareFetchRequest>(i16::MAX) {
+    match cluster.any_connection().await?.version_of::<ShareFetchRequest>(i16::MAX) {
         Ok(1) => output
             .warn("this broker cannot renew acquisition locks: a record that is not processed in time is redelivered"),
         Ok(_) => {}
@@ -53,7 +53,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
         bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
     }
     // The READ permission on a group does not imply DESCRIBE_CONFIGS.
-    let settings = Settings::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
+    let settings = ResourceConfigs::of(cluster, (ConfigResourceType::Group, name), None).await.ok();
     if let Some(letters) = &args.dead_letters {
         set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
     }
@@ -63,7 +63,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
              to process them, run 'klamm groups reset {name} {topic} --to earliest --execute'"
         ));
     }
-    let copies = |own: &Settings| {
+    let copies = |own: &ResourceConfigs| {
         own.is(COPY_RECORD, "true") && own.value(DEAD_LETTER_TOPIC).is_some_and(|name| !name.is_empty())
     };
     let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
@@ -74,7 +74,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
 
 /// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset
 /// without the user having chosen that.
-async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_new: bool) -> bool {
+async fn may_skip(group: &Group, topic: &str, settings: Option<&ResourceConfigs>, is_new: bool) -> bool {
     if let Some(settings) = settings {
         let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
         let is_done = is_new && set_for_group(group.cluster(), group.id(), &unset).await.is_ok();
@@ -89,7 +89,7 @@ async fn may_skip(group: &Group, topic: &str, settings: Option<&Settings>, is_ne
 async fn set_dead_letters(
     group: &Group,
     topic: &str,
-    settings: Option<&Settings>,
+    settings: Option<&ResourceConfigs>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
     let cluster = group.cluster();
@@ -98,7 +98,7 @@ async fn set_dead_letters(
             "the cluster does not support dead-letter queues: they require klamm, or Apache Kafka 4.4 or later"
         );
     }
-    if let Some(prefix) = Settings::of_brokers(cluster).await.value(NAME_PREFIX)
+    if let Some(prefix) = ResourceConfigs::of_brokers(cluster).await.value(NAME_PREFIX)
         && !topic.starts_with(prefix)
     {
         bail!("the topic name must begin with the brokers' {NAME_PREFIX}, such as {prefix}{topic}");
@@ -112,7 +112,9 @@ async fn set_dead_letters(
             output.warn(warning);
         }
     }
-    if !Settings::of(cluster, (ConfigResourceType::Topic, topic), None).await?.is(DEAD_LETTERS_ENABLE, "true")
+    if !ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None)
+        .await?
+        .is(DEAD_LETTERS_ENABLE, "true")
     {
         bail!(
             "topic {topic} does not accept dead letters; enable them with 'klamm configs set topic:{topic} \

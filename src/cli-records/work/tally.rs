@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use klamm_client::{Acknowledge, OffsetRange};
+use klamm_client::{AcknowledgeType, OffsetRange};
 use klamm_types::plural;
 
 /// The outcomes of the jobs that this worker received.
@@ -22,10 +22,10 @@ impl Tally {
     }
 
     /// Counts an acknowledgement. A release archives the job if this is its last delivery.
-    pub(super) fn add(&mut self, job: OffsetRange, verdict: Acknowledge, is_last: bool) {
+    pub(super) fn add(&mut self, job: OffsetRange, verdict: AcknowledgeType, is_last: bool) {
         let count = match verdict {
-            Acknowledge::Accept => &mut self.done,
-            Acknowledge::Reject => &mut self.rejected,
+            AcknowledgeType::Accept => &mut self.done,
+            AcknowledgeType::Reject => &mut self.rejected,
             _ if is_last => &mut self.archived,
             _ => return,
         };

@@ -11,7 +11,8 @@ use anyhow::{anyhow, bail};
 use klamm_cli_base::exit::{Exit, Signals};
 use klamm_cli_base::output::Output;
 use klamm_client::{
-    Acknowledge, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer, ShareEvent,
+    AcknowledgeType, AcquireMode, Acquired, ClientError, ConsumerOptions, OffsetRange, ShareConsumer,
+    ShareEvent,
 };
 use klamm_types::{Clock, plural, print_duration};
 use tokio::sync::watch;
@@ -159,7 +160,7 @@ impl<'a> Worker<'a> {
             }
         }
         if self.args.exit {
-            self.output.say(&self.tally);
+            self.output.info(&self.tally);
         }
         match self.signalled {
             _ if self.has_failed || !unconfirmed.is_empty() => Exit::Failed,
@@ -177,14 +178,14 @@ impl<'a> Worker<'a> {
                 Done::Job(records, status) => self.on_job_exit(&records, status)?,
                 Done::Pause(span) => {
                     self.pausing -= 1;
-                    self.decide(span, Acknowledge::Release);
+                    self.decide(span, AcknowledgeType::Release);
                 }
                 Done::Progress(open) => self.on_progress(&open?),
                 Done::Backlog(backlog) => self.on_backlog(backlog),
             },
             event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event? {
                 ShareEvent::Acquired(all) => all.iter().try_for_each(|acquired| self.take(acquired))?,
-                ShareEvent::Trouble(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
+                ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
             },
         }
         self.start_jobs()?;
@@ -202,7 +203,7 @@ impl<'a> Worker<'a> {
         } else if self.running > 0 {
             let running = plural(self.running, "command");
             self.output
-                .say(format_args!("waiting for {running} to exit; send another signal to terminate them"));
+                .info(format_args!("waiting for {running} to exit; send another signal to terminate them"));
         }
     }
 
@@ -305,11 +306,11 @@ impl<'a> Worker<'a> {
             Some(0) => {
                 self.send_held();
                 self.guard = None;
-                self.send(Verdict { jobs, acknowledge: Acknowledge::Accept, failure });
+                self.send(Verdict { jobs, acknowledge: AcknowledgeType::Accept, failure });
             }
-            Some(REJECT) => self.discard(Verdict { jobs, acknowledge: Acknowledge::Reject, failure }),
+            Some(REJECT) => self.discard(Verdict { jobs, acknowledge: AcknowledgeType::Reject, failure }),
             _ if self.is_last(first.count) => {
-                self.discard(Verdict { jobs, acknowledge: Acknowledge::Release, failure });
+                self.discard(Verdict { jobs, acknowledge: AcknowledgeType::Release, failure });
             }
             _ => self.retry(records, &failure.unwrap_or_default()),
         }
@@ -345,7 +346,7 @@ impl<'a> Worker<'a> {
         for record in records {
             let verdict = Verdict {
                 jobs: vec![(record.span, record.count)],
-                acknowledge: Acknowledge::Release,
+                acknowledge: AcknowledgeType::Release,
                 failure: None,
             };
             if self.is_last(record.count) { self.discard(verdict) } else { self.send(verdict) }
@@ -372,7 +373,7 @@ impl<'a> Worker<'a> {
         let is_last = |count: i16| self.queue.deliveries_max.is_some_and(|most| count >= most);
         if let Some((failure, (_, count))) = failure.zip(jobs.first()) {
             let fate = match acknowledge {
-                Acknowledge::Reject => "rejected",
+                AcknowledgeType::Reject => "rejected",
                 _ if is_last(*count) => "archived (delivery limit reached)",
                 _ => "released",
             };
@@ -407,7 +408,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    fn decide(&mut self, span: OffsetRange, verdict: Acknowledge) {
+    fn decide(&mut self, span: OffsetRange, verdict: AcknowledgeType) {
         self.unacknowledged.remove(&span);
         self.consumer.acknowledge(span, verdict);
     }

@@ -15,7 +15,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_config::{Layers, ListenAddress, properties};
 
-use super::{AskedTopic, Ready, topics};
+use super::{BootstrapTopic, Ready, topics};
 
 const DATA: &str = "/var/lib/kafka/data";
 /// The directory of files that a variable names without one.
@@ -73,11 +73,11 @@ pub(super) struct EnvironmentArgs {
 pub(super) struct Environment {
     /// They override the properties file.
     pub settings: properties::Pairs,
-    pub topics: Vec<AskedTopic>,
+    pub topics: Vec<BootstrapTopic>,
     pub cluster_id: Option<String>,
 }
 
-pub(super) fn add_to(layers: &mut Layers, topics: &mut Vec<AskedTopic>) -> anyhow::Result<()> {
+pub(super) fn add_to(layers: &mut Layers, topics: &mut Vec<BootstrapTopic>) -> anyhow::Result<()> {
     let environment = read(std::env::vars_os(), &layers.file)?;
     layers.file.extend(environment.settings);
     topics.extend(environment.topics);

@@ -26,21 +26,21 @@ use environment::EnvironmentArgs;
 use klamm_cli_base::args::parse_property;
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::saved;
+use klamm_cli_base::text_file;
 use klamm_config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, SecurityProtocol, properties,
 };
-use klamm_node::embedded::{Holder, unwritable_partition};
+use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
-    AskedTopic, AskedUser, AuditFile, AuditLog, AuditTarget, ClientCertificate, ClientFiles, NodeOptions,
-    OwnTls, OwnUsers, Reached, Ready, RunningNode, StopError,
+    AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
+    ClientCertificate, ClientEndpoints, ClientFiles, NodeOptions, Ready, RunningNode, StopError,
 };
 use klamm_storage::disk::return_large_allocations;
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
 
-use crate::embedded::check_place;
+use crate::embedded::check_dir_argument;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
@@ -142,13 +142,13 @@ pub struct Args {
 /// What the node sets up at startup besides the broker.
 #[derive(Default)]
 struct Own {
-    tls: Option<OwnTls>,
-    users: Option<OwnUsers>,
+    tls: Option<BootstrapCertificates>,
+    users: Option<BootstrapUsers>,
     /// The directory of the client properties files.
     folder: PathBuf,
     /// TLS settings by listener name.
     listeners: BTreeMap<String, ListenerTls>,
-    topics: Vec<AskedTopic>,
+    topics: Vec<BootstrapTopic>,
     registry: Option<RegistryConfig>,
     /// Whether it replaces one of Kafka's container images.
     is_for_image: bool,
@@ -182,7 +182,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     warn_of_open_doors(&config);
     metrics::warn_of_open_door(&config);
     for dir in &config.log_dirs {
-        check_place(dir)?;
+        check_dir_argument(dir)?;
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
     }
     let (config, own) = prepare(config, tls, users)?;
@@ -221,17 +221,17 @@ fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow
     AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {place}"))
 }
 
-fn own_tls(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<OwnTls> {
+fn own_tls(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
     let folder = folder.or(layers.dirs.first().map(PathBuf::as_path));
     let folder = folder.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
-    Ok(OwnTls::new(folder, layers.dirs.first().map_or(folder, PathBuf::as_path)))
+    Ok(BootstrapCertificates::new(folder, layers.dirs.first().map_or(folder, PathBuf::as_path)))
 }
 
 /// Generates the requested certificates and passwords that are missing.
 fn prepare(
     config: BrokerConfig,
-    tls: Option<OwnTls>,
-    users: Vec<AskedUser>,
+    tls: Option<BootstrapCertificates>,
+    users: Vec<BootstrapUser>,
 ) -> anyhow::Result<(BrokerConfig, Own)> {
     let folder = tls.as_ref().map(|own| own.folder().to_owned());
     let folder = folder.or_else(|| config.log_dirs.first().cloned()).unwrap_or_default();
@@ -242,7 +242,7 @@ fn prepare(
                 '--listen HOST:PORT', or give one SASL_SSL in listener.security.protocol.map",
             ));
         }
-        if tls.is_none() && config.lacks_login_of_nodes() {
+        if tls.is_none() && config.lacks_inter_broker_credentials() {
             return Err(usage(
                 "'--user' on a node of a cluster needs '--tls=DIR' with the same DIR for all nodes: they authenticate to each \
                 other with its files",
@@ -259,9 +259,9 @@ fn prepare(
     if users.is_empty() {
         return Ok((config, Own { tls, folder, listeners, ..Own::default() }));
     }
-    let secret = tls.as_ref().map(OwnTls::secret).transpose()?;
-    let users = OwnUsers::new(users, &folder, secret);
-    let config = config.with_login_of_nodes(users.password_of_nodes().reveal());
+    let secret = tls.as_ref().map(BootstrapCertificates::secret).transpose()?;
+    let users = BootstrapUsers::new(users, &folder, secret);
+    let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
     Ok((config, Own { tls, users: Some(users), folder, listeners, ..Own::default() }))
 }
 
@@ -353,7 +353,7 @@ async fn announce(
     registry: &mut Option<SupervisedRegistry>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
-    own.tell_clients(broker, output)?;
+    own.write_client_files(broker, output)?;
     output.line(broker.ready())?;
     if let Some(config) = own.registry.take() {
         let registry = registry.insert(SupervisedRegistry::start(broker, config).await?);
@@ -377,10 +377,10 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 }
 
 /// Starts the broker. The bootstrap users and topics exist when this returns.
-async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNode, Holder)> {
+async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNode, LockHolder)> {
     let awaits_schemas = own.registry.is_some();
     let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
-    let (mut broker, holder) = Holder::take_over(options, own.timeout).await?;
+    let (mut broker, holder) = LockHolder::take_over(options, own.timeout).await?;
     match complete(&mut broker, own).await {
         Ok(()) => Ok((broker, holder)),
         Err(error) => {
@@ -395,50 +395,52 @@ async fn complete(broker: &mut RunningNode, own: &mut Own) -> anyhow::Result<()>
     if let Some(users) = &mut own.users {
         users.add_to(broker).await?;
     }
-    Ok(broker.make_topics(std::mem::take(&mut own.topics)).await?)
+    Ok(broker.create_topics(std::mem::take(&mut own.topics)).await?)
 }
 
 impl Own {
     /// Writes the client properties files, and prints how to use them.
-    fn tell_clients(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
-        let Some(reached) = Reached::of(broker, self.tls.is_some(), self.users.is_some()) else {
+    fn write_client_files(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
+        let Some(endpoints) = ClientEndpoints::of(broker, self.tls.is_some(), self.users.is_some()) else {
             return Ok(());
         };
-        let of_tls = |tls: &OwnTls| tls.for_clients(self.listeners.get(&reached.listener));
+        let of_tls = |tls: &BootstrapCertificates| tls.for_clients(self.listeners.get(&endpoints.listener));
         let client = self.tls.as_ref().map(of_tls).transpose()?;
         let (files, needs) = match (&self.users, &self.tls) {
             (None, None) => return Ok(()),
             (Some(users), tls) => {
                 let needs = if tls.is_some() { "TLS and credentials" } else { "credentials" };
                 // The reason has been logged.
-                let Some(files) = users.tell_clients(&reached, client.as_ref())? else { return Ok(()) };
+                let Some(files) = users.write_client_files(&endpoints, client.as_ref())? else {
+                    return Ok(());
+                };
                 (files, needs)
             }
             (None, Some(_)) => {
                 let files = ClientFiles::of(&self.folder, None);
-                files.write(&reached, client.as_ref(), None)?;
+                files.write(&endpoints, client.as_ref(), None)?;
                 (files, "TLS")
             }
         };
-        let bootstrap = &reached.bootstrap;
+        let bootstrap = &endpoints.bootstrap;
         let (java, librdkafka) = (files.java.display(), files.librdkafka.display());
         let is_foreign = client.is_some_and(|client| client.certificate == ClientCertificate::Foreign);
         if is_foreign && !files.have_certificate() {
-            output.say(format_args!(
+            output.info(format_args!(
                 "clients need {needs} and a certificate (ssl.client.auth), signed by an authority in the listener's \
                 ssl.truststore.location. Only the certificate is missing in these files: name it in {java} \
                 (ssl.keystore.location) and {librdkafka} (ssl.certificate.location, ssl.key.location)"
             ));
             return Ok(());
         }
-        output.say(format_args!("clients need {needs}; these files configure them:"));
-        output.say(format_args!("  klamm topics list -F {java}"));
-        output.say(format_args!(
+        output.info(format_args!("clients need {needs}; these files configure them:"));
+        output.info(format_args!("  klamm topics list -F {java}"));
+        output.info(format_args!(
             "  kafka-topics.sh --list --bootstrap-server {bootstrap} --command-config {java}"
         ));
-        output.say(format_args!("  kcat -L -F {librdkafka}"));
+        output.info(format_args!("  kcat -L -F {librdkafka}"));
         if self.tls.is_some() {
-            output.say("on another machine, the last one needs the files that its ssl. lines name, too");
+            output.info("on another machine, the last one needs the files that its ssl. lines name, too");
         }
         Ok(())
     }
@@ -459,8 +461,8 @@ fn read_properties(path: &Path) -> anyhow::Result<properties::Pairs> {
     let name = path.display();
     let bytes = fs::read(path).with_context(|| format!("cannot read {name}"))?;
     let wrong = |error: ConfigError| bad_file(format!("{name}: {error}"));
-    if saved::Mark::of(&bytes).is_some() || saved::unmarked_utf16(&bytes).is_some() {
-        let text = saved::decode(&bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
+    if text_file::ByteOrderMark::of(&bytes).is_some() || text_file::unmarked_utf16(&bytes).is_some() {
+        let text = text_file::decode(&bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
         return properties::parse(&text).map_err(wrong);
     }
     let (pairs, warning) = properties::parse_bytes(&bytes).map_err(wrong)?;

@@ -6,7 +6,7 @@ use klamm_cli_base::exit::usage;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_types::TopicName;
 
-use super::AskedTopic;
+use super::BootstrapTopic;
 
 const FLUSH: &str = "log.flush.interval.messages";
 /// The fourth part of a topic in `KAFKA_CREATE_TOPICS`.
@@ -20,7 +20,7 @@ pub(super) struct TopicArgs {
     /// The topic exists before the 'ready' line. In a cluster, every node may have the same flag: a topic with more
     /// replicas than there are brokers is created when enough have joined.
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]][,KEY=VALUE…]", value_parser = parse)]
-    pub topics: Vec<AskedTopic>,
+    pub topics: Vec<BootstrapTopic>,
 
     /// Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent
     /// requests share one fsync
@@ -45,11 +45,11 @@ impl TopicArgs {
 }
 
 /// Checks what can be known before the broker starts.
-pub(super) fn check(topics: &[AskedTopic], config: &BrokerConfig) -> anyhow::Result<()> {
+pub(super) fn check(topics: &[BootstrapTopic], config: &BrokerConfig) -> anyhow::Result<()> {
     if !topics.is_empty() && config.client_listeners().next().is_none() {
         return Err(usage("a controller-only node has no topics: give '--topic' to a broker"));
     }
-    for (index, AskedTopic { name, settings, .. }) in topics.iter().enumerate() {
+    for (index, BootstrapTopic { name, settings, .. }) in topics.iter().enumerate() {
         if topics[..index].iter().any(|other| other.name == *name) {
             return Err(usage(format!("topic {name} is given twice")));
         }
@@ -59,7 +59,7 @@ pub(super) fn check(topics: &[AskedTopic], config: &BrokerConfig) -> anyhow::Res
 }
 
 /// Reads `orders:3:2,retention.ms=60000,cleanup.policy=compact,delete`.
-fn parse(text: &str) -> Result<AskedTopic, String> {
+fn parse(text: &str) -> Result<BootstrapTopic, String> {
     let mut parts = text.split(',');
     let mut topic = parse_counts(parts.next().unwrap_or_default())?;
     let mut settings: Vec<(&str, String)> = Vec::new();
@@ -88,9 +88,9 @@ fn parse(text: &str) -> Result<AskedTopic, String> {
 ///
 /// A comma separates both topics and policies. Directly after a policy, `compact` or `delete` is read as a second
 /// policy; a topic of that name needs a partition count (`delete:1`) or another separator.
-pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<AskedTopic>, String> {
+pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<BootstrapTopic>, String> {
     let is_gap = |c: char| c != ',' && (c.is_whitespace() || c == ';' || separator.contains(c));
-    let mut topics: Vec<AskedTopic> = Vec::new();
+    let mut topics: Vec<BootstrapTopic> = Vec::new();
     for joined in text.split(is_gap) {
         let mut follows_policy = false;
         for word in joined.split(',').filter(|word| !word.is_empty() && *word != "--config") {
@@ -102,7 +102,7 @@ pub(super) fn parse_list(text: &str, separator: &str) -> Result<Vec<AskedTopic>,
 }
 
 /// Adds a topic, or a setting to the last topic. Returns whether the word ends with a policy.
-fn add_word(topics: &mut Vec<AskedTopic>, word: &str) -> Result<bool, String> {
+fn add_word(topics: &mut Vec<BootstrapTopic>, word: &str) -> Result<bool, String> {
     let setting = word.strip_prefix("--config=").unwrap_or(word).split_once('=');
     if let (Some((key, value)), Some(topic)) = (setting, topics.last_mut()) {
         add_setting(topic, key, value)?;
@@ -119,7 +119,7 @@ fn add_word(topics: &mut Vec<AskedTopic>, word: &str) -> Result<bool, String> {
 }
 
 /// Adds a second policy. Returns `false` if the word is not a policy, or the topic already has it.
-fn add_policy(topic: &mut AskedTopic, word: &str) -> bool {
+fn add_policy(topic: &mut BootstrapTopic, word: &str) -> bool {
     let Some(policies) = topic.settings.get_mut(POLICY) else { return false };
     let is_another = POLICIES.contains(&word) && policies.split(',').all(|known| known != word);
     if is_another {
@@ -128,7 +128,7 @@ fn add_policy(topic: &mut AskedTopic, word: &str) -> bool {
     is_another
 }
 
-fn add_setting(topic: &mut AskedTopic, key: &str, value: &str) -> Result<(), String> {
+fn add_setting(topic: &mut BootstrapTopic, key: &str, value: &str) -> Result<(), String> {
     match topic.settings.insert(key.to_owned(), klamm_config::without_unit(key, value)) {
         Some(_) => Err(format!("topic {} has {key} twice", topic.name)),
         None => Ok(()),
@@ -136,7 +136,7 @@ fn add_setting(topic: &mut AskedTopic, key: &str, value: &str) -> Result<(), Str
 }
 
 /// Reads `NAME[:PARTITIONS[:REPLICAS]]`.
-fn parse_counts(text: &str) -> Result<AskedTopic, String> {
+fn parse_counts(text: &str) -> Result<BootstrapTopic, String> {
     let mut parts = text.split(':');
     let name = TopicName::new(parts.next().unwrap_or_default().trim()).map_err(|error| error.to_string())?;
     let partitions = count(parts.next(), "partitions")?;
@@ -147,7 +147,7 @@ fn parse_counts(text: &str) -> Result<AskedTopic, String> {
             {name}:3:1,cleanup.policy=compact"
         ));
     }
-    Ok(AskedTopic { name, partitions, replicas, settings: BTreeMap::new() })
+    Ok(BootstrapTopic { name, partitions, replicas, settings: BTreeMap::new() })
 }
 
 /// A positive number; an empty part means the broker's default.
@@ -166,8 +166,8 @@ fn count<N: std::str::FromStr + PartialOrd + From<u8>>(
 mod tests {
     use super::*;
 
-    fn topic(name: &str, partitions: i32, replicas: i16, settings: &[(&str, &str)]) -> AskedTopic {
-        AskedTopic {
+    fn topic(name: &str, partitions: i32, replicas: i16, settings: &[(&str, &str)]) -> BootstrapTopic {
+        BootstrapTopic {
             name: TopicName::new(name).unwrap(),
             partitions: (partitions > 0).then_some(partitions),
             replicas: (replicas > 0).then_some(replicas),

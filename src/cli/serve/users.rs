@@ -6,18 +6,18 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use klamm_cli_base::exit::{bad_file, usage};
-use klamm_cli_base::saved;
-use klamm_config::NODES;
+use klamm_cli_base::text_file;
+use klamm_config::NODE_USER;
 use klamm_security::Secret;
 
-use super::AskedUser;
+use super::BootstrapUser;
 
 /// An invalid source is not echoed, because it may be a password.
 pub(super) fn read(
     arguments: &[String],
     environment: impl Fn(&str) -> Option<String>,
-) -> anyhow::Result<Vec<AskedUser>> {
-    let mut users: Vec<AskedUser> = Vec::new();
+) -> anyhow::Result<Vec<BootstrapUser>> {
+    let mut users: Vec<BootstrapUser> = Vec::new();
     for argument in arguments {
         let (name, source) = match argument.split_once('=') {
             Some((name, source)) => (name, Some(source)),
@@ -25,17 +25,17 @@ pub(super) fn read(
         };
         // The name also becomes part of file names.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '@' | '+');
-        if name.is_empty() || !name.chars().all(is_plain) || name == NODES {
+        if name.is_empty() || !name.chars().all(is_plain) || name == NODE_USER {
             return Err(usage(format!(
                 "--user {name:?}: use letters, digits and any of . _ - @ +; 'klamm users add' accepts any other name{}",
-                if name == NODES { ", and this one is reserved for the nodes" } else { "" }
+                if name == NODE_USER { ", and this one is reserved for the nodes" } else { "" }
             )));
         }
         if users.iter().any(|user| user.name == name) {
             return Err(usage(format!("--user {name} is given twice")));
         }
         let password = source.map(|source| password(name, source, &environment)).transpose()?;
-        users.push(AskedUser { name: name.to_owned(), password });
+        users.push(BootstrapUser { name: name.to_owned(), password });
     }
     Ok(users)
 }
@@ -50,7 +50,7 @@ fn password(
         io::stdin().read_line(&mut line).context("cannot read a password from standard input")?;
         line
     } else if let Some(path) = source.strip_prefix("file:") {
-        saved::read(Path::new(path))?
+        text_file::read(Path::new(path))?
     } else if let Some(variable) = source.strip_prefix("env:") {
         environment(variable).ok_or_else(|| usage(format!("--user {name}: {variable} is not set")))?
     } else {

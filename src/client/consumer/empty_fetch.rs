@@ -13,7 +13,7 @@ use klamm_types::TopicPartition;
 use super::ConsumeError;
 use super::fetcher::{FetchContext, list_offset};
 use super::partition_state::PartitionState;
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::error::ClientError;
 
 /// The number of consecutive empty responses needed. All but the first waited for
@@ -64,7 +64,7 @@ pub(crate) async fn is_remote(
     offset: i64,
 ) -> Result<bool, ClientError> {
     let (leader, _) = cluster.leader(partition).await?;
-    let connection = cluster.connection(leader, Lane::Requests).await?;
+    let connection = cluster.connection(leader, Channel::Requests).await?;
     if connection.version_of::<ListOffsetsRequest>(i16::MAX)? < EARLIEST_LOCAL_FROM {
         return Ok(false);
     }

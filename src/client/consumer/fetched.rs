@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_record::{BatchError, BatchHeader, InflateLimits, RecordRef, Scratch, batches};
+use klamm_record::{BatchError, BatchHeader, DecompressionLimits, RecordRef, Scratch, batches};
 
 /// Complete batches of one partition, with verified CRCs.
 #[derive(Debug, Clone)]
@@ -28,7 +28,7 @@ pub struct Fetched {
 
 /// Reusable state for decoding batches, one per thread.
 #[derive(Default)]
-pub struct Reading {
+pub struct ReadState {
     scratch: Scratch,
     /// Whether control records are included.
     pub shows_control: bool,
@@ -47,7 +47,7 @@ impl Fetched {
     /// The timestamp of the first record, if any.
     pub fn first_timestamp(&self) -> Result<Option<i64>, (i64, BatchError)> {
         let mut first = None;
-        let _ = self.read(&mut Reading::default(), |_, record| {
+        let _ = self.read(&mut ReadState::default(), |_, record| {
             first = Some(record.timestamp_ms);
             Ok::<_, (i64, BatchError)>(ControlFlow::Break(()))
         })?;
@@ -56,14 +56,14 @@ impl Fetched {
 
     /// Calls `each` with every record in order, skipping aborted transactions. An unreadable batch fails with its
     /// offset.
-    pub fn read<E, F>(&self, reading: &mut Reading, mut each: F) -> Result<ControlFlow<()>, E>
+    pub fn read<E, F>(&self, reading: &mut ReadState, mut each: F) -> Result<ControlFlow<()>, E>
     where
         E: From<(i64, BatchError)>,
         F: FnMut(&BatchHeader, &RecordRef<'_>) -> Result<ControlFlow<()>, E>,
     {
         let mut aborted_producers = BTreeSet::new();
         let mut aborted = self.aborted.iter().peekable();
-        let limits = InflateLimits::default();
+        let limits = DecompressionLimits::default();
         let mut at = self.from;
         for batch in batches(&self.batches) {
             let batch = batch.map_err(|error| (at, error))?;
@@ -140,7 +140,7 @@ mod tests {
 
     fn values(fetched: &Fetched) -> Vec<String> {
         let mut found = Vec::new();
-        let read = fetched.read(&mut Reading::default(), |_, record| {
+        let read = fetched.read(&mut ReadState::default(), |_, record| {
             found.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap());
             Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
         });
@@ -177,7 +177,7 @@ mod tests {
         let length = bytes.len();
         bytes[length - 3] = 0x7e;
         let read = fetched(&[bytes.into()], &[])
-            .read(&mut Reading::default(), |_, _| Ok::<_, (i64, BatchError)>(ControlFlow::Continue(())));
+            .read(&mut ReadState::default(), |_, _| Ok::<_, (i64, BatchError)>(ControlFlow::Continue(())));
         assert_eq!(read.unwrap_err().0, 10);
     }
 }

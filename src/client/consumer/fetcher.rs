@@ -21,7 +21,7 @@ use super::fetched::Fetched;
 use super::legacy;
 use super::partition_state::{PartitionState, TopicMatch};
 use super::validation;
-use super::{ConsumeError, Pulled};
+use super::{ConsumeError, ConsumerEvent};
 use crate::cluster::Cluster;
 use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
 use crate::error::{BrokerError, ClientError};
@@ -45,7 +45,7 @@ type Key<'a> = (&'a [u8], i32);
 pub(super) struct FetchContext {
     pub(super) cluster: Cluster,
     pub(super) options: ConsumerOptions,
-    pub(super) events: mpsc::Sender<Pulled>,
+    pub(super) events: mpsc::Sender<ConsumerEvent>,
     /// Returns partitions to the router.
     pub(super) returned: mpsc::UnboundedSender<PartitionState>,
 }
@@ -259,7 +259,7 @@ async fn handle_partition(
     let is_empty_fetch = fetched.is_none() && is_response_empty;
     if let Some(fetched) = fetched {
         (state.empty_fetches, state.resets_to_earliest) = (0, false);
-        emit(context, Pulled::Data(fetched)).await?;
+        emit(context, ConsumerEvent::Data(fetched)).await?;
     }
     if let Some(damage) = damage {
         return fail(context, state, damage).await;
@@ -276,7 +276,7 @@ async fn handle_partition(
         }
     }
     if state.is_at_end() {
-        emit(context, Pulled::Ended(state.assignment.partition)).await?;
+        emit(context, ConsumerEvent::Ended(state.assignment.partition)).await?;
         return Ok(Next::Removed);
     }
     if is_preference_expired {
@@ -326,7 +326,7 @@ fn take_batches(
 ) -> (Option<Fetched>, Option<ConsumeError>) {
     let came = data.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
     let from = state.position;
-    let bytes = match legacy::in_batches(&came) {
+    let bytes = match legacy::up_convert(&came) {
         Ok(bytes) => bytes,
         Err(BatchError::Truncated { .. }) => Bytes::new(),
         Err(error) => return (None, Some(corrupt(state, error))),
@@ -378,9 +378,9 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
             (state.position, state.empty_fetches) = (to, 0);
             state.history.forget();
             let partition = state.assignment.partition.clone();
-            emit(context, Pulled::Jumped { partition, from: offset, to }).await?;
+            emit(context, ConsumerEvent::PositionReset { partition, from: offset, to }).await?;
             if state.is_at_end() {
-                emit(context, Pulled::Ended(state.assignment.partition)).await?;
+                emit(context, ConsumerEvent::Ended(state.assignment.partition)).await?;
                 return Ok(Next::Removed);
             }
             Ok(Next::Continue(state))
@@ -407,7 +407,7 @@ async fn rewind(
     state.position = to;
     if to < from {
         let partition = state.assignment.partition.clone();
-        emit(context, Pulled::Jumped { partition, from, to }).await?;
+        emit(context, ConsumerEvent::PositionReset { partition, from, to }).await?;
     }
     Ok(Next::Continue(state))
 }
@@ -451,10 +451,10 @@ async fn fail(
     state: PartitionState,
     error: ConsumeError,
 ) -> Result<Next, ConsumerClosed> {
-    emit(context, Pulled::Failed(state.assignment.partition, error)).await?;
+    emit(context, ConsumerEvent::Failed(state.assignment.partition, error)).await?;
     Ok(Next::Removed)
 }
 
-async fn emit(context: &FetchContext, pulled: Pulled) -> Result<(), ConsumerClosed> {
+async fn emit(context: &FetchContext, pulled: ConsumerEvent) -> Result<(), ConsumerClosed> {
     context.events.send(pulled).await.map_err(|_| ConsumerClosed)
 }

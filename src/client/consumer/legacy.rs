@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use klamm_record::{
-    BatchBuilder, BatchError, BatchFrame, Compression, InflateLimits, LegacyMessage, MAGIC, Scratch,
+    BatchBuilder, BatchError, BatchFrame, Compression, DecompressionLimits, LegacyMessage, MAGIC, Scratch,
     TimestampType,
 };
 use klamm_types::LeaderEpoch;
@@ -13,7 +13,7 @@ use klamm_types::LeaderEpoch;
 ///
 /// Fails only if the first entry is corrupt or truncated. A later error ends the result, so that the valid data is
 /// delivered first.
-pub fn in_batches(bytes: &Bytes) -> Result<Bytes, BatchError> {
+pub fn up_convert(bytes: &Bytes) -> Result<Bytes, BatchError> {
     if !has_older(bytes) {
         return Ok(bytes.clone());
     }
@@ -52,7 +52,7 @@ fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<u
     message.check_crc()?;
     let stamped = message.timestamp_type() == Some(TimestampType::LogAppendTime);
     let mut built = Err(BatchError::InvalidCount { count: 0 });
-    message.for_each(&InflateLimits::default(), scratch, |inner| {
+    message.for_each(&DecompressionLimits::default(), scratch, |inner| {
         let mut alone = BatchBuilder::new(Compression::NONE).at(inner.offset, LeaderEpoch::UNKNOWN);
         if stamped {
             alone = alone.log_append_time(inner.timestamp_ms);
@@ -74,10 +74,10 @@ mod tests {
 
     fn read(bytes: &Bytes) -> Vec<Seen> {
         let (mut seen, mut scratch) = (Vec::new(), Scratch::new());
-        for batch in batches(&in_batches(bytes).unwrap()) {
+        for batch in batches(&up_convert(bytes).unwrap()) {
             let batch = batch.unwrap();
             batch.check_crc().unwrap();
-            let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+            let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
             while let Some(record) = records.next() {
                 let record = record.unwrap();
                 let owned = |bytes: Option<&[u8]>| bytes.map(<[u8]>::to_vec);
@@ -128,16 +128,16 @@ mod tests {
         let whole: Bytes = [&old[..], &new, &old].concat().into();
         let seen = |bytes: &Bytes| read(bytes).into_iter().map(|one| one.0).collect::<Vec<_>>();
         assert_eq!(seen(&whole.slice(..whole.len() - 1)), [0, 1, 2, 0]);
-        assert_eq!(in_batches(&new), Ok(new.clone()));
+        assert_eq!(up_convert(&new), Ok(new.clone()));
         let cut = Bytes::from(old).slice(..20);
-        assert!(matches!(in_batches(&cut), Err(BatchError::Truncated { .. })));
+        assert!(matches!(up_convert(&cut), Err(BatchError::Truncated { .. })));
     }
 
     #[test]
     fn a_damaged_old_message_is_named_and_what_is_sound_before_it_is_kept() {
         let mut damaged = message(1, 1, Codec::None, b"b");
         *damaged.last_mut().unwrap() ^= 1;
-        assert!(matches!(in_batches(&damaged.clone().into()), Err(BatchError::CrcMismatch { .. })));
+        assert!(matches!(up_convert(&damaged.clone().into()), Err(BatchError::CrcMismatch { .. })));
         let behind = [message(1, 0, Codec::None, b"a"), damaged].concat();
         assert_eq!(read(&behind.into()).len(), 1);
     }

@@ -23,11 +23,11 @@ mod validation;
 use std::time::Duration;
 
 pub(crate) use empty_fetch::is_remote;
-pub use fetched::{Fetched, Reading};
+pub use fetched::{Fetched, ReadState};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{TopicPartition, Uuid, print_duration, task};
-pub use legacy::in_batches;
+pub use legacy::up_convert;
 use thiserror::Error;
 use tokio::sync::mpsc;
 
@@ -55,23 +55,23 @@ pub struct Assignment {
 
 /// An event from a [`Consumer`].
 #[derive(Debug)]
-pub enum Pulled {
+pub enum ConsumerEvent {
     Data(Fetched),
     /// A partition has reached its end offset.
     Ended(TopicPartition),
     /// The position was out of range or beyond a truncation; reading continues at `to`.
-    Jumped {
+    PositionReset {
         partition: TopicPartition,
         from: i64,
         to: i64,
     },
     /// The topic was deleted and recreated. The following data is from the beginning of the new topic.
-    MadeAgain {
+    TopicRecreated {
         partition: TopicPartition,
         /// The new topic id; zero if the cluster has no topic ids.
         topic_id: Uuid,
     },
-    /// A partition is temporarily unreadable and is being retried. Sent only with [`ConsumerOptions::is_patient`].
+    /// A partition is temporarily unreadable and is being retried. Sent only with [`ConsumerOptions::retries_forever`].
     Delayed(TopicPartition, ClientError),
     /// An anomaly in a log directory; reading continues.
     Warning(TopicPartition, String),
@@ -103,7 +103,7 @@ pub enum ConsumeError {
         agreed: i64,
     },
     #[error("the topic was deleted and recreated while it was being read")]
-    MadeAgain,
+    TopicRecreated,
     /// The broker has the records in remote storage but does not return them.
     #[error("the broker did not deliver the records at offset {offset} within {}", print_duration(*.after))]
     Undelivered { offset: i64, after: Duration },
@@ -125,7 +125,7 @@ pub enum ConsumeError {
 
 /// Reads assigned partitions. Dropping it stops its tasks.
 pub struct Consumer {
-    pulled: mpsc::Receiver<Pulled>,
+    pulled: mpsc::Receiver<ConsumerEvent>,
     left: usize,
 }
 
@@ -141,12 +141,12 @@ impl Consumer {
 
     /// A consumer of `count` partitions whose events come from another source.
     #[must_use]
-    pub fn from_channel(pulled: mpsc::Receiver<Pulled>, count: usize) -> Self {
+    pub fn from_channel(pulled: mpsc::Receiver<ConsumerEvent>, count: usize) -> Self {
         Self { pulled, left: count }
     }
 
     /// The next event; `None` once every partition has ended or failed.
-    pub async fn next(&mut self) -> Option<Pulled> {
+    pub async fn next(&mut self) -> Option<ConsumerEvent> {
         if self.left == 0 {
             return None;
         }
@@ -156,7 +156,7 @@ impl Consumer {
     }
 
     /// The next event, if one is queued.
-    pub fn try_next(&mut self) -> Option<Pulled> {
+    pub fn try_next(&mut self) -> Option<ConsumerEvent> {
         let pulled = self.pulled.try_recv().ok();
         self.count(pulled.as_ref());
         pulled
@@ -168,8 +168,8 @@ impl Consumer {
         self.left == 0
     }
 
-    fn count(&mut self, pulled: Option<&Pulled>) {
-        if let Some(Pulled::Ended(_) | Pulled::Failed(..)) = pulled {
+    fn count(&mut self, pulled: Option<&ConsumerEvent>) {
+        if let Some(ConsumerEvent::Ended(_) | ConsumerEvent::Failed(..)) = pulled {
             self.left = self.left.saturating_sub(1);
         }
     }

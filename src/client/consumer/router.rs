@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 
 use super::fetcher::{self, FetchContext};
 use super::partition_state::{PartitionState, TopicMatch};
-use super::{Assignment, ConsumeError, Pulled};
-use crate::cluster::{Cluster, Lane};
+use super::{Assignment, ConsumeError, ConsumerEvent};
+use crate::cluster::{Channel, Cluster};
 use crate::config::ConsumerOptions;
 use crate::error::{BrokerError, ClientError};
 
@@ -34,7 +34,7 @@ pub(super) async fn run(
     cluster: Cluster,
     options: ConsumerOptions,
     assignments: Vec<Assignment>,
-    events: mpsc::Sender<Pulled>,
+    events: mpsc::Sender<ConsumerEvent>,
 ) {
     let (returned, mut unrouted) = mpsc::unbounded_channel();
     let context =
@@ -47,7 +47,7 @@ pub(super) async fn run(
         let (mut later, mut unknown) = (Vec::new(), Unknown::new());
         for mut state in states.drain(..) {
             let last = match state.is_read() {
-                true => Pulled::Ended(state.assignment.partition),
+                true => ConsumerEvent::Ended(state.assignment.partition),
                 false => match locate(&context, &mut state, &mut unknown).await {
                     Located::At(broker) => {
                         by_leader.entry(broker).or_default().push(state);
@@ -57,7 +57,7 @@ pub(super) async fn run(
                         later.push(state);
                         continue;
                     }
-                    Located::Failed(error) => Pulled::Failed(state.assignment.partition, error),
+                    Located::Failed(error) => ConsumerEvent::Failed(state.assignment.partition, error),
                 },
             };
             if events.send(last).await.is_err() {
@@ -125,20 +125,21 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
             return wait(context, state, error, false).await;
         }
         TopicMatch::Recreated if state.assignment.end.is_some() => {
-            return Located::Failed(ConsumeError::MadeAgain);
+            return Located::Failed(ConsumeError::TopicRecreated);
         }
         TopicMatch::Recreated => {
             state.restart_for_new_topic();
             let partition = state.assignment.partition.clone();
             // If the consumer is gone, the main loop notices.
-            let _ = context.events.send(Pulled::MadeAgain { partition, topic_id: topic.id }).await;
+            let _ =
+                context.events.send(ConsumerEvent::TopicRecreated { partition, topic_id: topic.id }).await;
         }
     }
     state.found(topic.id, partition.leader_epoch.0);
     let Some(leader) = partition.leader else {
         let error = cluster.leaderless_error(&topic.name, partition);
         // No election can fix an offline partition, so report it immediately.
-        let keeps_trying = context.options.is_patient && state.assignment.end.is_none();
+        let keeps_trying = context.options.retries_forever && state.assignment.end.is_none();
         let is_enough =
             matches!(error, ClientError::Offline { is_permanent, .. } if is_permanent || keeps_trying);
         return wait(context, state, error, is_enough).await;
@@ -184,12 +185,12 @@ async fn fail_or_delay(
     error: ClientError,
 ) -> Option<Located> {
     let is_transient = error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
-    if !context.options.is_patient || state.assignment.end.is_some() || !is_transient {
+    if !context.options.retries_forever || state.assignment.end.is_some() || !is_transient {
         return Some(Located::Failed(error.into()));
     }
     if !std::mem::replace(&mut state.is_delayed, true) {
         let partition = state.assignment.partition.clone();
-        let _ = context.events.send(Pulled::Delayed(partition, error)).await;
+        let _ = context.events.send(ConsumerEvent::Delayed(partition, error)).await;
     }
     None
 }
@@ -213,7 +214,7 @@ fn dispatch(
     fetchers.insert(leader, fetcher);
     let context = context.clone();
     task::spawn(async move {
-        match context.cluster.connection(leader, Lane::Fetch).await {
+        match context.cluster.connection(leader, Channel::Fetch).await {
             Ok(connection) => fetcher::run(context, (leader, connection), inbox).await,
             Err(error) => fetcher::return_all(&context, inbox, &error).await,
         }

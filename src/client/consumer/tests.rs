@@ -21,7 +21,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicName, Uuid};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::fake::{Asked, Fake, Reply};
+use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
@@ -47,7 +47,7 @@ fn metadata() -> MetadataResponse {
 }
 
 /// The log start offset and the local log start offset.
-fn list_offsets(mut asked: Asked, start: i64, local_start: i64) -> Reply {
+fn list_offsets(mut asked: MockRequest, start: i64, local_start: i64) -> MockResponse {
     let request: ListOffsetsRequest = asked.read();
     let offset = if request.topics[0].partitions[0].timestamp == -4 { local_start } else { start };
     let partition = ListOffsetsPartitionResponse { offset, ..Default::default() };
@@ -62,9 +62,9 @@ async fn read(
     fetch: impl Fn(i64, usize) -> (ErrorCode, Bytes, i64) + Send + Sync + 'static,
 ) -> (Vec<String>, Vec<String>) {
     let count = AtomicUsize::new(0);
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => asked.answer(&metadata()),
             ApiKey::ListOffsets => list_offsets(asked, 3, 0),
             _ => {
@@ -119,21 +119,25 @@ async fn read_assigned(
         && let Some(pulled) = consumer.next().await
     {
         match pulled {
-            Pulled::Data(fetched) => {
-                let read = fetched.read(&mut Reading::default(), |_, record| {
+            ConsumerEvent::Data(fetched) => {
+                let read = fetched.read(&mut ReadState::default(), |_, record| {
                     values.push(String::from_utf8(record.value.unwrap().to_vec()).unwrap());
                     Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
                 });
                 let _ = read.unwrap();
             }
-            Pulled::Ended(_) => told.push("ended".to_owned()),
-            Pulled::Jumped { from, to, .. } => told.push(format!("{from}->{to}")),
-            Pulled::MadeAgain { topic_id, .. } => told.push(format!("made again: {}", topic_id.0[0])),
-            Pulled::Delayed(_, error) | Pulled::Failed(_, ConsumeError::Client(error)) => {
+            ConsumerEvent::Ended(_) => told.push("ended".to_owned()),
+            ConsumerEvent::PositionReset { from, to, .. } => told.push(format!("{from}->{to}")),
+            ConsumerEvent::TopicRecreated { topic_id, .. } => {
+                told.push(format!("made again: {}", topic_id.0[0]))
+            }
+            ConsumerEvent::Delayed(_, error) | ConsumerEvent::Failed(_, ConsumeError::Client(error)) => {
                 told.push(error.to_string());
             }
-            Pulled::Failed(_, error) => told.push(error.to_string()),
-            Pulled::Warning(_, text) | Pulled::Damage(_, text) | Pulled::Failure(_, text) => told.push(text),
+            ConsumerEvent::Failed(_, error) => told.push(error.to_string()),
+            ConsumerEvent::Warning(_, text)
+            | ConsumerEvent::Damage(_, text)
+            | ConsumerEvent::Failure(_, text) => told.push(text),
         }
     }
     (values, told)
@@ -169,9 +173,9 @@ async fn a_leader_that_is_none_is_looked_up_again() {
 #[tokio::test]
 async fn kip_392_the_replica_that_the_leader_names_is_read_from_until_it_lacks_the_offset() {
     let leader = std::sync::OnceLock::new();
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 metadata.brokers.push(MetadataResponseBroker { node_id: 2, ..Default::default() });
@@ -231,10 +235,10 @@ async fn a_batch_that_never_comes_whole_is_damage_and_not_asked_for_without_end(
 async fn kip_320_records_that_were_taken_back_are_noticed_and_reading_goes_on_where_logs_agree() {
     let asked_for = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&asked_for);
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         let mut asked_for = log.lock();
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 // The metadata names the new leader once the old epoch has been fenced.
@@ -282,9 +286,9 @@ fn one_partition(topic_id: Uuid, partition: PartitionData) -> FetchResponse {
 async fn what_remote_storage_does_not_deliver_in_time_is_no_hole() {
     let waits = Arc::new(Mutex::new(Vec::new()));
     let waited = Arc::clone(&waits);
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => asked.answer(&metadata()),
             ApiKey::ListOffsets => list_offsets(asked, 0, 2),
             _ => {
@@ -309,9 +313,9 @@ async fn what_remote_storage_does_not_deliver_in_time_is_no_hole() {
 async fn partitions_take_turns() {
     let served = Arc::new(Mutex::new(Vec::new()));
     let log = Arc::clone(&served);
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let mut metadata = metadata();
                 let partition = |partition_index| MetadataResponsePartition {
@@ -353,10 +357,10 @@ async fn partitions_take_turns() {
 /// records.
 fn remade(ids: [Uuid; 2], missing: usize) -> Bootstrap {
     let (fetches, looks) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         let has_read = fetches.load(Ordering::SeqCst) > 0;
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => {
                 let request: MetadataRequest = asked.read();
                 let mut metadata = metadata();
@@ -400,7 +404,7 @@ async fn a_topic_that_was_made_again_is_read_from_its_beginning() {
 async fn what_had_an_end_is_not_filled_up_from_another_topic_of_the_name() {
     let remade = remade([TOPIC_ID, Uuid([8; 16])], 0);
     let (values, told) = read_assigned(remade, &ConsumerOptions::default(), &[(0, 0, Some(9))], 9).await;
-    assert_eq!((values.len(), told), (3, vec![ConsumeError::MadeAgain.to_string()]));
+    assert_eq!((values.len(), told), (3, vec![ConsumeError::TopicRecreated.to_string()]));
 }
 
 #[tokio::test]
@@ -410,9 +414,9 @@ async fn a_start_beyond_the_end_is_out_of_range_where_the_log_does_not_reach_the
         // The high watermark lags.
         (ErrorCode::None, 0, vec!["ended"]),
     ] {
-        let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+        let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
             match asked.key() {
-                ApiKey::ApiVersions => asked.answer_api_versions(),
+                ApiKey::ApiVersions => asked.respond_api_versions(),
                 ApiKey::Metadata => asked.answer(&metadata()),
                 ApiKey::ListOffsets => list_offsets(asked, 3, 3),
                 _ => {

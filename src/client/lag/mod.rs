@@ -18,8 +18,8 @@ use klamm_record::{BatchError, batches};
 use klamm_types::{BrokerId, TopicPartition, duration_of_ms};
 use tokio::task::JoinSet;
 
-use crate::cluster::{Cluster, Lane};
-use crate::consumer::{Fetched, in_batches, is_remote};
+use crate::cluster::{Channel, Cluster};
+use crate::consumer::{Fetched, is_remote, up_convert};
 use crate::error::{BrokerError, ClientError};
 
 /// The last Fetch version that identifies topics by name.
@@ -201,7 +201,7 @@ enum Next {
 
 /// Runs one step of the searches at one leader.
 async fn query_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>) -> Vec<(Search, Next)> {
-    let connection = match cluster.connection(leader, Lane::Requests).await {
+    let connection = match cluster.connection(leader, Channel::Requests).await {
         Ok(connection) => connection,
         Err(error) => return searches.into_iter().map(|search| search.failed(&error)).collect(),
     };
@@ -361,7 +361,7 @@ impl Search {
             return Ok(if is_all { Next::Found(Unread::Unknown(why())) } else { Next::Continue });
         }
         let came = answer.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
-        let bytes = match in_batches(&came) {
+        let bytes = match up_convert(&came) {
             Err(BatchError::Truncated { .. }) => Default::default(),
             bytes => bytes?,
         };

@@ -14,7 +14,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName};
 
 use super::*;
 use crate::ClientOptions;
-use crate::fake::{Asked, Fake, Reply};
+use crate::fake::{Fake, MockRequest, MockResponse};
 
 #[derive(Clone, Default)]
 struct Log {
@@ -90,9 +90,9 @@ impl Log {
 
 /// A cluster of one broker with these partitions of topic `t`.
 async fn cluster(logs: Vec<Log>) -> Cluster {
-    let bootstrap = Fake::bootstrap(move |mut asked: Asked| -> Reply {
+    let bootstrap = Fake::bootstrap(move |mut asked: MockRequest| -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => asked.answer(&metadata(logs.len())),
             ApiKey::ListOffsets => {
                 let offset = logs.iter().map(|log| log.local_start).max().unwrap();

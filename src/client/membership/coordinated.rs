@@ -13,7 +13,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::group::{CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of};
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::share::ShareOffsets;
 
@@ -36,7 +36,7 @@ pub struct CoordinatedGroup {
 #[derive(Debug, Default)]
 pub struct CoordinatedGroups {
     pub groups: Vec<CoordinatedGroup>,
-    pub troubles: Vec<ClientError>,
+    pub errors: Vec<ClientError>,
 }
 
 impl CoordinatedGroup {
@@ -80,7 +80,7 @@ impl Cluster {
             found.insert(name.clone(), CoordinatedGroup { name, ..Default::default() });
             by_kind.entry(kind).or_default().push(group.group_id);
         }
-        let (connection, mut troubles) = (self.connection(broker, Lane::Requests).await?, Vec::new());
+        let (connection, mut errors) = (self.connection(broker, Channel::Requests).await?, Vec::new());
         for (kind, names) in &by_kind {
             for names in names.chunks(GROUPS_MAX) {
                 match count_members(&connection, kind, names).await {
@@ -88,9 +88,9 @@ impl Cluster {
                         Ok(count) => drop(found.get_mut(&name).map(|group| group.members = Some(count))),
                         // The group was deleted after it was listed.
                         Err(error) if error.code == ErrorCode::GroupIdNotFound => {}
-                        Err(error) => troubles.push(error.into()),
+                        Err(error) => errors.push(error.into()),
                     }),
-                    Err(error) => troubles.push(error),
+                    Err(error) => errors.push(error),
                 }
             }
         }
@@ -98,7 +98,7 @@ impl Cluster {
             self.share_offsets_in(broker, &by_kind.remove("share").unwrap_or_default()).await?
         {
             let Some(group) = found.get_mut(&name) else { continue };
-            troubles
+            errors
                 .extend(offsets.and_then(|offsets| group.take_share_offsets(offsets)).err().map(Into::into));
         }
         let names: Vec<Str> = by_kind.into_values().flatten().collect();
@@ -106,7 +106,7 @@ impl Cluster {
             let committed = match committed {
                 Ok(committed) => committed,
                 Err(error) => {
-                    troubles.push(error.into());
+                    errors.push(error.into());
                     continue;
                 }
             };
@@ -116,12 +116,12 @@ impl Cluster {
                     Ok(committed) => drop(group.committed.insert(partition, committed.offset)),
                     Err(code) => {
                         let about = format!("group {name}, {partition}");
-                        troubles.push(BrokerError { code, about, message: None }.into());
+                        errors.push(BrokerError { code, about, message: None }.into());
                     }
                 }
             }
         }
-        Ok(CoordinatedGroups { groups: found.into_values().collect(), troubles })
+        Ok(CoordinatedGroups { groups: found.into_values().collect(), errors })
     }
 
     /// The committed offsets, or the error, of each group. All must belong to `coordinator`.
@@ -130,7 +130,7 @@ impl Cluster {
         coordinator: BrokerId,
         names: &[Str],
     ) -> Result<Vec<(String, Result<CommittedOffsets, BrokerError>)>, ClientError> {
-        let connection = self.connection(coordinator, Lane::Requests).await?;
+        let connection = self.connection(coordinator, Channel::Requests).await?;
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
         // Pipeline the requests.

@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 
 use super::assignor::{PartitionCounts, PartitionKey};
 use super::protocol::{Call, LeaveRequest, Notification, Protocol, Response, Step};
-use super::{Group, Identity, MembershipEvent, Subscription};
-use crate::cluster::Lane;
+use super::{ConsumerGroupMetadata, Group, MembershipEvent, Subscription};
+use crate::cluster::Channel;
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};
 
@@ -70,7 +70,7 @@ pub(super) struct Driver {
     group: Group,
     protocol: Box<dyn Protocol>,
     subscription: Subscription,
-    identity: Arc<Mutex<Identity>>,
+    identity: Arc<Mutex<ConsumerGroupMetadata>>,
     reader: Reader,
     is_paused: bool,
     call: Option<PendingCall>,
@@ -85,10 +85,10 @@ impl Driver {
         group: Group,
         mut protocol: Box<dyn Protocol>,
         subscription: Subscription,
-        identity: Arc<Mutex<Identity>>,
+        identity: Arc<Mutex<ConsumerGroupMetadata>>,
         reader: Reader,
     ) -> Self {
-        if group.is_patient {
+        if group.retries_forever {
             protocol.retry_forever();
         }
         Self {
@@ -309,7 +309,7 @@ async fn at_coordinator<R: Request>(
     request: impl FnOnce(i16) -> R,
     timeout: Duration,
 ) -> Result<R::Response, ClientError> {
-    let connection = group.connection(Lane::Group).await?;
+    let connection = group.connection(Channel::Group).await?;
     let version = connection.version_of::<R>(i16::MAX)?;
     group.answer(&connection, connection.start(&request(version), version, timeout)?).await
 }
@@ -370,7 +370,7 @@ async fn fetch_topics(
 async fn send_leave(group: &Group, leave_request: LeaveRequest) {
     let clock = Arc::clone(&group.cluster().options().clock);
     let saying = async {
-        let connection = group.connection(Lane::Requests).await?;
+        let connection = group.connection(Channel::Requests).await?;
         match leave_request {
             LeaveRequest::Classic(request) => {
                 let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;

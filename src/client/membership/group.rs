@@ -16,8 +16,8 @@ use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::{BrokerId, TopicName, TopicPartition, Uuid};
 
-use super::Identity;
-use crate::cluster::{Cluster, Lane};
+use super::ConsumerGroupMetadata;
+use crate::cluster::{Channel, Cluster};
 use crate::coordinator::{Coordinator, Kind};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
@@ -48,20 +48,20 @@ pub type CommittedOffsets = BTreeMap<TopicPartition, Result<Committed, ErrorCode
 #[derive(Clone)]
 pub struct Group {
     coordinator: Coordinator,
-    pub(super) is_patient: bool,
+    pub(super) retries_forever: bool,
 }
 
 impl Group {
     /// The group need not exist.
     #[must_use]
     pub fn new(cluster: &Cluster, id: &str) -> Self {
-        Self { coordinator: Coordinator::new(cluster, Kind::Group, id), is_patient: false }
+        Self { coordinator: Coordinator::new(cluster, Kind::Group, id), retries_forever: false }
     }
 
     /// If set, a member waits indefinitely for an unreachable coordinator, instead of about a minute.
     #[must_use]
-    pub fn with_unlimited_retries(self, is_patient: bool) -> Self {
-        Self { is_patient, ..self }
+    pub fn with_unlimited_retries(self, retries_forever: bool) -> Self {
+        Self { retries_forever, ..self }
     }
 
     #[must_use]
@@ -84,8 +84,8 @@ impl Group {
         self.coordinator.forget();
     }
 
-    pub(super) async fn connection(&self, lane: Lane) -> Result<Connection, ClientError> {
-        self.coordinator.connection(lane).await
+    pub(super) async fn connection(&self, channel: Channel) -> Result<Connection, ClientError> {
+        self.coordinator.connection(channel).await
     }
 
     /// Awaits a response from the coordinator; see [`Cluster::await_response`].
@@ -97,14 +97,14 @@ impl Group {
         self.coordinator.answer(connection, pending).await
     }
 
-    /// Sends a request to the group's coordinator, with the retries of [`Coordinator::ask`].
-    pub async fn ask<R: Request>(
+    /// Sends a request to the group's coordinator, with the retries of [`Coordinator::call`].
+    pub async fn call<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
         version_max: i16,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        self.coordinator.ask(request, version_max, code).await
+        self.coordinator.call(request, version_max, code).await
     }
 
     /// The committed offsets of `partitions`, or of all partitions. Partitions without one are omitted. With `stable`,
@@ -135,7 +135,7 @@ impl Group {
         ids: &TopicIds,
     ) -> Result<CommittedOffsets, ClientError> {
         let request = |version| self.fetch_request(version, partitions, stable, ids);
-        let response = self.ask(request, version_max(ids), first_fetch_error).await?;
+        let response = self.call(request, version_max(ids), first_fetch_error).await?;
         BrokerError::check(first_group_error(&response), || self.about(), None)?;
         Ok(committed_of(&response, ids))
     }
@@ -200,7 +200,7 @@ impl Group {
     /// recreated topic fails with UNKNOWN_TOPIC_ID. Returns each partition's error code.
     pub async fn commit(
         &self,
-        identity: &Identity,
+        identity: &ConsumerGroupMetadata,
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids_read: &BTreeMap<TopicName, Uuid>,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
@@ -240,7 +240,7 @@ impl Group {
             let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions);
             codes.next().map_or(0, |partition| partition.error_code)
         };
-        let response = self.ask(|_| request.clone(), version_max(&ids), code).await?;
+        let response = self.call(|_| request.clone(), version_max(&ids), code).await?;
         for topic in &response.topics {
             let Ok(name) = TopicName::new(name_of(&topic.name, topic.topic_id, &ids)) else { continue };
             for partition in &topic.partitions {
@@ -256,7 +256,7 @@ impl Group {
 
     /// Whether the coordinator's OffsetCommit supports topic ids.
     async fn commits_by_id(&self) -> Result<bool, ClientError> {
-        let connection = self.cluster().retrying(|| self.connection(Lane::Requests)).await?;
+        let connection = self.cluster().retrying(|| self.connection(Channel::Requests)).await?;
         Ok(connection.version_of::<OffsetCommitRequest>(i16::MAX)? > NAMES_UP_TO)
     }
 

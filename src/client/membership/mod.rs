@@ -45,7 +45,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Identifies the member in an offset commit. The default value commits as a non-member.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Identity {
+pub struct ConsumerGroupMetadata {
     pub member_id: Str,
     /// The generation of a classic group, or the member epoch; -1 if not a member.
     pub generation_or_epoch: i32,
@@ -53,14 +53,14 @@ pub struct Identity {
     pub instance_id: Option<Str>,
 }
 
-impl Identity {
+impl ConsumerGroupMetadata {
     #[must_use]
     pub fn is_member(&self) -> bool {
         !self.member_id.is_empty() && self.generation_or_epoch > 0
     }
 }
 
-impl Default for Identity {
+impl Default for ConsumerGroupMetadata {
     fn default() -> Self {
         Self { member_id: Str::empty(), generation_or_epoch: -1, instance_id: None }
     }
@@ -105,7 +105,7 @@ pub enum MembershipError {
 pub struct Membership {
     events: mpsc::UnboundedReceiver<MembershipEvent>,
     commands: mpsc::UnboundedSender<driver::Command>,
-    identity: Arc<Mutex<Identity>>,
+    identity: Arc<Mutex<ConsumerGroupMetadata>>,
     /// When processing began, in milliseconds of the clock plus one; 0 while the application is waiting.
     busy_since: Arc<AtomicU64>,
     group: Group,
@@ -126,7 +126,7 @@ impl Membership {
         let (tell, events) = mpsc::unbounded_channel();
         let (commands, given) = mpsc::unbounded_channel();
         let busy_since = Arc::<AtomicU64>::default();
-        let identity = Arc::new(Mutex::new(Identity::default()));
+        let identity = Arc::new(Mutex::new(ConsumerGroupMetadata::default()));
         let rack = (!rack.is_empty()).then(|| rack.to_owned());
         let backoff = group.cluster().options().backoff;
         let (id, options) = (group.id(), options.clone());
@@ -186,7 +186,7 @@ impl Membership {
 
     /// The current member id and generation, for committing offsets.
     #[must_use]
-    pub fn identity(&self) -> Identity {
+    pub fn identity(&self) -> ConsumerGroupMetadata {
         self.identity.lock().clone()
     }
 

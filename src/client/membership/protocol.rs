@@ -17,7 +17,7 @@ use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::Uuid;
 
 use super::assignor::{PartitionCounts, PartitionKey};
-use super::{Identity, MembershipError};
+use super::{ConsumerGroupMetadata, MembershipError};
 use crate::error::ClientError;
 use crate::options::Backoff;
 
@@ -104,7 +104,7 @@ pub(super) trait Protocol: Send {
     fn leave_request(&self) -> Option<LeaveRequest>;
 
     /// The current member id and generation, for committing offsets.
-    fn identity(&self) -> Identity;
+    fn identity(&self) -> ConsumerGroupMetadata;
 }
 
 /// State common to both protocols: pending notifications and the retry count.
@@ -114,7 +114,7 @@ pub(super) struct Common {
     pub(super) failed: Option<MembershipError>,
     pub(super) is_in_flight: bool,
     pub(super) backoff: Backoff,
-    pub(super) is_patient: bool,
+    pub(super) retries_forever: bool,
     failures: u32,
 }
 
@@ -146,7 +146,7 @@ impl Common {
     /// Counts a failure and returns the time of the retry. Too many failures end the membership.
     pub(super) fn after_failure(&mut self, now: Duration, error: ClientError) -> Duration {
         self.failures = self.failures.saturating_add(1);
-        if self.failures >= FAILURES_MAX && !(self.is_patient && error.is_retriable()) {
+        if self.failures >= FAILURES_MAX && !(self.retries_forever && error.is_retriable()) {
             self.failed = Some(error.into());
         }
         now + self.backoff.after(self.failures)
@@ -161,12 +161,12 @@ mod tests {
     fn only_a_patient_member_outlasts_any_absence_of_its_brokers() {
         let absent =
             ClientError::NoBroker { bootstrap: String::new(), why: String::new(), after: Duration::ZERO };
-        for is_patient in [false, true] {
-            let mut common = Common { is_patient, ..Common::default() };
+        for retries_forever in [false, true] {
+            let mut common = Common { retries_forever, ..Common::default() };
             for _ in 0..2 * FAILURES_MAX {
                 common.after_failure(Duration::ZERO, absent.clone());
             }
-            assert_eq!(common.failed.is_none(), is_patient);
+            assert_eq!(common.failed.is_none(), retries_forever);
         }
     }
 }

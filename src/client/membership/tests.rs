@@ -24,7 +24,7 @@ use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::TopicName;
 
 use super::*;
-use crate::fake::{Asked, Fake, Reply};
+use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::{ClientOptions, Cluster};
 
 /// A group with one member, which is the leader of a new generation at each join.
@@ -40,9 +40,9 @@ struct Coordinator1 {
 }
 
 impl Coordinator1 {
-    fn reply(&self, mut asked: Asked) -> Reply {
+    fn reply(&self, mut asked: MockRequest) -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => asked.answer(&metadata()),
             ApiKey::FindCoordinator => {
                 let found = Coordinator { key: "g".into(), node_id: 1, ..Default::default() };
@@ -112,7 +112,7 @@ fn metadata() -> MetadataResponse {
     MetadataResponse { brokers, controller_id: 1, topics: vec![topic], ..Default::default() }
 }
 
-async fn group(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Group {
+async fn group(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> Group {
     let cluster = Cluster::connect(Fake::bootstrap(script), ClientOptions::default()).await.unwrap();
     Group::new(&cluster, "g")
 }
@@ -161,7 +161,7 @@ async fn a_coordinator_that_moved_is_found_again() {
     assert_eq!(coordinator.joins.load(Ordering::SeqCst), 4);
 }
 
-fn offset_fetch(asked: &Asked, group_code: ErrorCode) -> Reply {
+fn offset_fetch(asked: &MockRequest, group_code: ErrorCode) -> MockResponse {
     let partition = |partition_index, committed_offset, code: ErrorCode| OffsetFetchResponsePartitions {
         partition_index,
         committed_offset,
@@ -185,7 +185,7 @@ fn offset_fetch(asked: &Asked, group_code: ErrorCode) -> Reply {
     asked.answer(&OffsetFetchResponse { groups: vec![group], ..Default::default() })
 }
 
-fn offset_commit(asked: &mut Asked, code: impl Fn(i32) -> ErrorCode) -> Reply {
+fn offset_commit(asked: &mut MockRequest, code: impl Fn(i32) -> ErrorCode) -> MockResponse {
     let request: OffsetCommitRequest = asked.read();
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| OffsetCommitResponsePartition {
@@ -206,7 +206,7 @@ fn offset_commit(asked: &mut Asked, code: impl Fn(i32) -> ErrorCode) -> Reply {
 async fn offsets_are_read_and_committed_once_the_coordinator_is_ready() {
     let nth = AtomicUsize::new(0);
     let coordinator = Coordinator1::default();
-    let group = group(move |mut asked: Asked| {
+    let group = group(move |mut asked: MockRequest| {
         let is_ready = || nth.fetch_add(1, Ordering::SeqCst) > 0;
         match asked.key() {
             ApiKey::OffsetFetch if is_ready() => offset_fetch(&asked, ErrorCode::None),
@@ -226,7 +226,7 @@ async fn offsets_are_read_and_committed_once_the_coordinator_is_ready() {
     assert!(!found.contains_key(&partition(1)), "nothing is committed there");
     assert_eq!(found[&partition(2)], Err(ErrorCode::TopicAuthorizationFailed));
     let due = [(partition(0), expected.clone()), (partition(1), expected)].into();
-    let outcomes = group.commit(&Identity::default(), &due, &[].into()).await.unwrap();
+    let outcomes = group.commit(&ConsumerGroupMetadata::default(), &due, &[].into()).await.unwrap();
     assert_eq!(outcomes[&partition(0)], ErrorCode::None);
     assert_eq!(outcomes[&partition(1)], ErrorCode::OffsetMetadataTooLarge);
 }

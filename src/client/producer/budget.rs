@@ -28,13 +28,13 @@ impl Budget {
     }
 
     /// Whether there is capacity left, given `open` bytes that are not counted yet.
-    pub(super) fn has_room(&self, open: usize) -> bool {
+    pub(super) fn has_capacity(&self, open: usize) -> bool {
         self.used.load(Ordering::Relaxed).saturating_add(open) < self.max
     }
 
     /// Waits until there is capacity.
-    pub(super) async fn room(&self) {
-        while !self.has_room(0) {
+    pub(super) async fn wait_for_capacity(&self) {
+        while !self.has_capacity(0) {
             self.freed.notified().await;
         }
     }

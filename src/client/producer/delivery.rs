@@ -101,7 +101,7 @@ pub enum DeliveryCause {
         records: Vec<(usize, String)>,
     },
     /// `delivery.timeout.ms` or `retries` was exceeded. `last` is the error of the last attempt.
-    GaveUp { after: Duration, last: Option<String> },
+    TimedOut { after: Duration, last: Option<String> },
     /// A non-retriable client error.
     Client(ClientError),
     /// The transaction was aborted, by the caller or because another record failed.
@@ -154,7 +154,7 @@ impl fmt::Display for DeliveryError {
                     write!(f, "; the topic's message format predates Kafka 0.11: {remedy}")?;
                 }
             }
-            DeliveryCause::GaveUp { after, last } => {
+            DeliveryCause::TimedOut { after, last } => {
                 write!(f, "not acknowledged within {}", print_duration(*after))?;
                 if let Some(last) = last {
                     write!(f, ": {last}")?;

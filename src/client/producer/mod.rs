@@ -2,8 +2,8 @@
 //! of each.
 //!
 //! [`Producer`] is owned by one thread; appending never blocks and takes no lock per record. Batches go to the sender
-//! task, and their outcomes come back as [`Delivery`]s. The caller applies backpressure with [`Producer::has_room`] and
-//! [`Producer::room`]. There is no linger timer: the caller knows when its input is idle, and calls
+//! task, and their outcomes come back as [`Delivery`]s. The caller applies backpressure with [`Producer::has_capacity`] and
+//! [`Producer::wait_for_capacity`]. There is no linger timer: the caller knows when its input is idle, and calls
 //! [`Producer::send_open`].
 
 mod budget;
@@ -278,15 +278,15 @@ impl Producer {
 
     /// Whether `buffer.memory` has capacity left.
     #[must_use]
-    pub fn has_room(&self) -> bool {
-        self.budget.has_room(self.open_bytes)
+    pub fn has_capacity(&self) -> bool {
+        self.budget.has_capacity(self.open_bytes)
     }
 
     /// If `buffer.memory` is exhausted, sends all open batches and waits for capacity.
-    pub async fn room(&mut self) {
-        if !self.has_room() {
+    pub async fn wait_for_capacity(&mut self) {
+        if !self.has_capacity() {
             self.send_open();
-            self.budget.room().await;
+            self.budget.wait_for_capacity().await;
         }
     }
 

@@ -21,8 +21,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_record::{
-    BatchBuilder, BatchError, BatchRef, Compression, InflateLimits, ProducerState, Scratch, advance_sequence,
-    assign_producer,
+    BatchBuilder, BatchError, BatchRef, Compression, DecompressionLimits, ProducerState, Scratch,
+    advance_sequence, assign_producer,
 };
 use klamm_types::{ProducerEpoch, ProducerId};
 
@@ -464,7 +464,7 @@ fn halve(
     };
     let mut scratch = Scratch::new();
     // We built this batch, so it needs no decompression limit.
-    let limits = InflateLimits { floor_bytes: u64::MAX, ratio: 1 };
+    let limits = DecompressionLimits { floor_bytes: u64::MAX, ratio: 1 };
     let mut records = whole.records(&limits, &mut scratch)?;
     let second_sequence = sequence.map(|sequence| advance_sequence(sequence, first_count));
     let mut first = BatchBuilder::new(compression).by(producer(sequence));

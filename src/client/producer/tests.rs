@@ -18,12 +18,12 @@ use klamm_protocol::messages::produce_response::{
     PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
 use klamm_protocol::{ApiKey, ErrorCode, Records};
-use klamm_record::{BatchRef, InflateLimits, Scratch, advance_sequence};
+use klamm_record::{BatchRef, DecompressionLimits, Scratch, advance_sequence};
 use klamm_types::Uuid;
 use parking_lot::Mutex;
 
 use super::*;
-use crate::fake::{Asked, Fake, Reply};
+use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
@@ -59,7 +59,7 @@ impl Log {
         }
         let offset = self.tags.len() as i64;
         let mut scratch = Scratch::new();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         while let Some(record) = records.next() {
             let value = record.unwrap().value.unwrap();
             self.tags.push(u64::from_le_bytes(value[..8].try_into().unwrap()));
@@ -107,9 +107,9 @@ impl Model {
         }))
     }
 
-    fn answer(&mut self, mut asked: Asked) -> Reply {
+    fn answer(&mut self, mut asked: MockRequest) -> MockResponse {
         match asked.key() {
-            ApiKey::ApiVersions => asked.answer_api_versions(),
+            ApiKey::ApiVersions => asked.respond_api_versions(),
             ApiKey::Metadata => asked.answer(&self.metadata()),
             ApiKey::InitProducerId => {
                 let _: InitProducerIdRequest = asked.read();
@@ -150,12 +150,12 @@ impl Model {
         }
     }
 
-    fn produce(&mut self, mut asked: Asked) -> Reply {
+    fn produce(&mut self, mut asked: MockRequest) -> MockResponse {
         let request: ProduceRequest = asked.read();
         self.acks.push(request.acks);
         let fault = if self.dice.roll(1000) < self.faults { self.dice.roll(6) } else { 99 };
         if fault == 0 {
-            return Reply::Close;
+            return MockResponse::Close;
         }
         let mut answers = Vec::new();
         for topic in &request.topic_data {
@@ -183,7 +183,7 @@ impl Model {
             }
         }
         if fault == 5 || request.acks == 0 {
-            return if fault == 5 { Reply::Close } else { Reply::Nothing };
+            return if fault == 5 { MockResponse::Close } else { MockResponse::Nothing };
         }
         let topic =
             TopicProduceResponse { topic_id: TOPIC_ID, partition_responses: answers, ..Default::default() };
@@ -232,7 +232,7 @@ async fn produce_to(
             producer.send_open();
             tokio::task::yield_now().await;
         }
-        producer.room().await;
+        producer.wait_for_capacity().await;
     }
     producer.flush().await;
     drop(producer);
@@ -257,7 +257,7 @@ async fn batches_of_a_partition_are_reported_in_the_order_of_their_offsets() {
             NewRecord { partition: Some(0), timestamp_ms: 1_000, key: None, value: Some(&tag.to_le_bytes()) };
         producer.append(topic, record, &[], tag).unwrap();
         producer.send_open();
-        producer.room().await;
+        producer.wait_for_capacity().await;
     }
     producer.flush().await;
     drop(producer);
@@ -345,7 +345,7 @@ async fn closed_connections_are_retried_while_asking_for_metadata_and_a_producer
     let (asked_of, requests) = (Arc::clone(&model), Mutex::new(HashMap::<ApiKey, u32>::new()));
     let bootstrap = Fake::bootstrap(move |asked| {
         let count = *requests.lock().entry(asked.key()).and_modify(|count| *count += 1).or_default();
-        if count % 3 == 0 { Reply::Close } else { asked_of.lock().answer(asked) }
+        if count % 3 == 0 { MockResponse::Close } else { asked_of.lock().answer(asked) }
     });
     let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
     let cluster = Cluster::connect(bootstrap, ClientOptions { backoff, ..Default::default() }).await.unwrap();
@@ -378,7 +378,7 @@ async fn a_broker_that_never_takes_anything_costs_the_delivery_timeout_and_every
     let (mut producer, mut deliveries) = {
         let model = Arc::clone(&model);
         let bootstrap = Fake::bootstrap(move |asked| match asked.key() {
-            ApiKey::Produce => Reply::Close,
+            ApiKey::Produce => MockResponse::Close,
             _ => model.lock().answer(asked),
         });
         let backoff = Backoff { first: Duration::from_millis(1), max: Duration::from_millis(2) };
@@ -398,7 +398,7 @@ async fn a_broker_that_never_takes_anything_costs_the_delivery_timeout_and_every
     while let Some(delivery) = deliveries.recv().await {
         count += delivery.tags.len();
         let error = delivery.outcome.unwrap_err();
-        assert!(matches!(error.cause, DeliveryCause::GaveUp { .. }), "{error}");
+        assert!(matches!(error.cause, DeliveryCause::TimedOut { .. }), "{error}");
     }
     assert_eq!(count, 100);
 }
@@ -422,13 +422,13 @@ async fn buffer_memory_holds_the_caller_back_until_batches_are_answered() {
     let (mut producer, mut deliveries) = Producer::start(connect(&model).await, options).unwrap();
     let topic = producer.open_topic("t").await.unwrap();
     let mut tag = 0;
-    while producer.has_room() {
+    while producer.has_capacity() {
         let record = NewRecord { value: Some(b"12345678"), ..Default::default() };
         producer.append(topic, record, &[], tag).unwrap();
         tag += 1;
     }
     assert!(tag < 100, "{tag}");
-    producer.room().await;
+    producer.wait_for_capacity().await;
     assert!(deliveries.recv().await.is_some_and(|delivery| delivery.outcome.is_ok()));
 }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use klamm_protocol::messages::share_fetch_response::PartitionData;
 use klamm_record::{BatchError, BatchHeader, RecordRef, batches};
 
-use super::locks::{Acknowledge, OffsetRange, PartitionId};
-use crate::{Fetched, Reading};
+use super::locks::{AcknowledgeType, OffsetRange, PartitionId};
+use crate::{Fetched, ReadState};
 
 /// Batches, and the offsets in them that this member has acquired.
 #[derive(Debug)]
@@ -59,9 +59,9 @@ impl Acquired {
     /// Calls `each` with every acquired record. Returns the acknowledgements for offsets without a record.
     pub(super) fn read(
         &self,
-        reading: &mut Reading,
+        reading: &mut ReadState,
         each: Each<'_>,
-    ) -> Result<Vec<(OffsetRange, Acknowledge)>, (i64, BatchError)> {
+    ) -> Result<Vec<(OffsetRange, AcknowledgeType)>, (i64, BatchError)> {
         let (whole, end) = self.whole_batches()?;
         let (mut unread, mut missing) = (self.spans.iter().copied().peekable(), Vec::new());
         let _ = whole.read(reading, |batch, record| {
@@ -81,8 +81,9 @@ impl Acquired {
         missing.extend(unread.map(|(span, _)| span));
         missing.retain(|span| span.first <= span.last);
         // After the last complete batch, a missing record is not proof of a gap.
-        let verdict =
-            |span: OffsetRange| (span, if span.last < end { Acknowledge::Gap } else { Acknowledge::Release });
+        let verdict = |span: OffsetRange| {
+            (span, if span.last < end { AcknowledgeType::Gap } else { AcknowledgeType::Release })
+        };
         Ok(missing.into_iter().map(verdict).collect())
     }
 
@@ -134,9 +135,9 @@ mod tests {
         let (acquired, mut read) =
             (Acquired::new("t".into(), PartitionId::default(), &answer).unwrap(), Vec::new());
         let rest =
-            acquired.read(&mut Reading::default(), &mut |_, _, span, count| read.push((span.first, count)));
+            acquired.read(&mut ReadState::default(), &mut |_, _, span, count| read.push((span.first, count)));
         assert_eq!(read, [(1, 2), (3, 1), (10, 1), (12, 3)]);
         let rest: Vec<_> = rest.unwrap().iter().map(|(span, kind)| (span.first, span.last, *kind)).collect();
-        assert_eq!(rest, [(4, 9, Acknowledge::Gap), (20, 21, Acknowledge::Release)]);
+        assert_eq!(rest, [(4, 9, AcknowledgeType::Gap), (20, 21, AcknowledgeType::Release)]);
     }
 }

@@ -10,8 +10,8 @@ use klamm_protocol::messages::share_fetch_response::PartitionData;
 use klamm_protocol::{Str, uncounted};
 use klamm_types::BrokerId;
 
-use super::locks::{Acknowledge, OffsetRange, PartitionId};
-use crate::{BrokerError, ClientError, Cluster, Lane};
+use super::locks::{AcknowledgeType, OffsetRange, PartitionId};
+use crate::{BrokerError, Channel, ClientError, Cluster};
 
 /// The first version with lock renewal and exact record limits.
 const RENEWS_FROM: i16 = 2;
@@ -26,7 +26,7 @@ pub(super) struct Exchange {
     pub(super) member: Str,
     pub(super) epoch: i32,
     /// Sorted by partition and offset. With a fetch, they contain no renewals and only the fetched partitions.
-    pub(super) acknowledgements: Vec<(OffsetRange, Acknowledge)>,
+    pub(super) acknowledgements: Vec<(OffsetRange, AcknowledgeType)>,
     pub(super) fetch: Option<Fetch>,
     /// With [`CLOSE`], release the remaining records without counting their delivery.
     pub(super) is_uncounted: bool,
@@ -54,7 +54,7 @@ pub(super) struct Response {
 impl Exchange {
     /// Sends the request. An error applies to the whole session.
     pub(super) async fn send(&self, cluster: &Cluster) -> Result<Response, ClientError> {
-        let connection = cluster.connection(self.leader, Lane::Fetch).await?;
+        let connection = cluster.connection(self.leader, Channel::Fetch).await?;
         let (to, timeout) = ((self.leader, &connection), cluster.options().request_timeout);
         let version = connection.version_of::<ShareFetchRequest>(i16::MAX)?;
         let (mut partitions, mut is_uncounted) = (BTreeMap::new(), false);
@@ -93,7 +93,7 @@ impl Exchange {
     }
 
     fn share_fetch(&self, wanted: &Fetch) -> ShareFetchRequest {
-        let batch = |(span, kind): &(OffsetRange, Acknowledge)| fetch::AcknowledgementBatch {
+        let batch = |(span, kind): &(OffsetRange, AcknowledgeType)| fetch::AcknowledgementBatch {
             first_offset: span.first,
             last_offset: span.last,
             acknowledge_types: vec![*kind as i8],
@@ -133,13 +133,13 @@ impl Exchange {
     }
 
     fn share_acknowledge(&self) -> ShareAcknowledgeRequest {
-        let batch = |(span, kind): &(OffsetRange, Acknowledge)| acknowledge::AcknowledgementBatch {
+        let batch = |(span, kind): &(OffsetRange, AcknowledgeType)| acknowledge::AcknowledgementBatch {
             first_offset: span.first,
             last_offset: span.last,
             acknowledge_types: vec![*kind as i8],
             ..Default::default()
         };
-        let partition = |own: &[(OffsetRange, Acknowledge)]| acknowledge::AcknowledgePartition {
+        let partition = |own: &[(OffsetRange, AcknowledgeType)]| acknowledge::AcknowledgePartition {
             partition_index: own[0].0.partition.1,
             acknowledgement_batches: own.iter().map(batch).collect(),
             ..Default::default()
@@ -154,7 +154,7 @@ impl Exchange {
             group_id: Some(self.group.clone()),
             member_id: Some(self.member.clone()),
             share_session_epoch: self.epoch,
-            is_renew_ack: self.acknowledgements.iter().any(|(_, kind)| *kind == Acknowledge::Renew),
+            is_renew_ack: self.acknowledgements.iter().any(|(_, kind)| *kind == AcknowledgeType::Renew),
             topics: topics.collect(),
             unknown_tags: uncounted::tags(self.is_uncounted),
         }

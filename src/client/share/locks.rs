@@ -18,7 +18,7 @@ pub struct OffsetRange {
 
 /// The acknowledge types of the share protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Acknowledge {
+pub enum AcknowledgeType {
     /// The offset has no record.
     Gap = 0,
     Accept = 1,
@@ -34,8 +34,8 @@ pub enum Acknowledge {
 struct Lock {
     last: i64,
     leader: BrokerId,
-    /// [`Acknowledge::Renew`] until the caller acknowledges the records.
-    pending_ack: Acknowledge,
+    /// [`AcknowledgeType::Renew`] until the caller acknowledges the records.
+    pending_ack: AcknowledgeType,
     /// When `pending_ack` should be sent.
     due: Duration,
     /// It was in a rejected request, possibly because of another lock.
@@ -49,17 +49,17 @@ pub(super) struct Locks(BTreeMap<(PartitionId, i64), Lock>);
 /// Accepts and rejects that no leader has confirmed, keyed by partition and first offset, with the last offset. If such
 /// a record is redelivered, its acknowledgement is repeated instead of processing it again.
 #[derive(Debug, Default)]
-pub(super) struct Unconfirmed(BTreeMap<(PartitionId, i64), (i64, Acknowledge)>);
+pub(super) struct Unconfirmed(BTreeMap<(PartitionId, i64), (i64, AcknowledgeType)>);
 
 impl Unconfirmed {
-    pub(super) fn add(&mut self, span: OffsetRange, verdict: Acknowledge) {
-        if matches!(verdict, Acknowledge::Accept | Acknowledge::Reject) {
+    pub(super) fn add(&mut self, span: OffsetRange, verdict: AcknowledgeType) {
+        if matches!(verdict, AcknowledgeType::Accept | AcknowledgeType::Reject) {
             self.0.insert((span.partition, span.first), (span.last, verdict));
         }
     }
 
     /// The unconfirmed acknowledgement of a single record.
-    pub(super) fn of(&self, record: OffsetRange) -> Option<Acknowledge> {
+    pub(super) fn of(&self, record: OffsetRange) -> Option<AcknowledgeType> {
         let before = (record.partition, i64::MIN)..=(record.partition, record.first);
         let (_, &(last, verdict)) = self.0.range(before).next_back()?;
         (last >= record.last).then_some(verdict)
@@ -80,7 +80,7 @@ impl Locks {
         let lock = Lock {
             last: span.last,
             leader,
-            pending_ack: Acknowledge::Renew,
+            pending_ack: AcknowledgeType::Renew,
             due: renew_at,
             is_suspect: false,
         };
@@ -88,7 +88,7 @@ impl Locks {
     }
 
     /// Records an acknowledgement. Returns false if none of the offsets is still locked.
-    pub(super) fn decide(&mut self, span: OffsetRange, verdict: Acknowledge) -> bool {
+    pub(super) fn decide(&mut self, span: OffsetRange, verdict: AcknowledgeType) -> bool {
         let mut is_locked = false;
         self.retain(span, &mut |lock| {
             (lock.pending_ack, lock.due, is_locked) = (verdict, Duration::ZERO, true);
@@ -99,14 +99,14 @@ impl Locks {
 
     /// Releases all unacknowledged records.
     pub(super) fn release_rest(&mut self) {
-        for lock in self.0.values_mut().filter(|lock| lock.pending_ack == Acknowledge::Renew) {
-            (lock.pending_ack, lock.due) = (Acknowledge::Release, Duration::ZERO);
+        for lock in self.0.values_mut().filter(|lock| lock.pending_ack == AcknowledgeType::Renew) {
+            (lock.pending_ack, lock.due) = (AcknowledgeType::Release, Duration::ZERO);
         }
     }
 
     /// The acknowledgements due for `leader`, in offset order. A leader applies a partition's acknowledgements
     /// atomically, so a suspect one is sent alone.
-    pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(OffsetRange, Acknowledge)> {
+    pub(super) fn due(&self, leader: BrokerId, now: Duration) -> Vec<(OffsetRange, AcknowledgeType)> {
         let mut due = Vec::new();
         for (&(partition, first), lock) in &self.0 {
             if lock.leader == leader && lock.due <= now {
@@ -122,12 +122,12 @@ impl Locks {
 
     /// Whether the caller is still processing records from `leader`.
     pub(super) fn has_unacknowledged(&self, leader: BrokerId) -> bool {
-        self.0.values().any(|lock| lock.leader == leader && lock.pending_ack == Acknowledge::Renew)
+        self.0.values().any(|lock| lock.leader == leader && lock.pending_ack == AcknowledgeType::Renew)
     }
 
     /// Whether any acknowledgement other than a renewal is unconfirmed.
     pub(super) fn has_verdicts(&self) -> bool {
-        self.0.values().any(|lock| lock.pending_ack != Acknowledge::Renew)
+        self.0.values().any(|lock| lock.pending_ack != AcknowledgeType::Renew)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -137,7 +137,7 @@ impl Locks {
     /// Schedules `kind` to be sent again at `due`, unless another acknowledgement has replaced it.
     pub(super) fn repeat(
         &mut self,
-        (span, kind): (OffsetRange, Acknowledge),
+        (span, kind): (OffsetRange, AcknowledgeType),
         due: Duration,
         is_suspect: bool,
     ) {
@@ -159,7 +159,8 @@ impl Locks {
     pub(super) fn lose(&mut self, leader: BrokerId, unconfirmed: &mut Unconfirmed) -> u64 {
         let mut unconfirmed_count = 0;
         self.0.retain(|&(partition, first), lock| {
-            if lock.leader == leader && matches!(lock.pending_ack, Acknowledge::Accept | Acknowledge::Reject)
+            if lock.leader == leader
+                && matches!(lock.pending_ack, AcknowledgeType::Accept | AcknowledgeType::Reject)
             {
                 let span = OffsetRange { partition, first, last: lock.last };
                 unconfirmed_count += span.count();
@@ -194,7 +195,7 @@ impl Locks {
 
 #[cfg(test)]
 mod tests {
-    use super::Acknowledge::{Accept, Renew};
+    use super::AcknowledgeType::{Accept, Renew};
     use super::*;
 
     const LEADER: BrokerId = BrokerId(1);

@@ -43,7 +43,7 @@ impl Member {
             ..Default::default()
         };
         let code = |answer: &ShareGroupHeartbeatResponse| answer.error_code;
-        let answer = self.group.ask(request, i16::MAX, code).await?;
+        let answer = self.group.call(request, i16::MAX, code).await?;
         let is_forgotten = matches!(
             ErrorCode::from_wire(answer.error_code),
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch | ErrorCode::GroupIdNotFound

@@ -22,14 +22,14 @@ use exchange::{CLOSE, Exchange, OPEN, Response};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{BrokerId, Clock, Uuid, random};
-pub use locks::{Acknowledge, OffsetRange};
+pub use locks::{AcknowledgeType, OffsetRange};
 use locks::{Locks, Unconfirmed};
 use member::{JOIN, LEAVE, Member};
 pub use offsets::{ShareOffset, ShareOffsets};
 use sessions::Session;
 use tokio::task::JoinSet;
 
-use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, Reading, Topics};
+use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, ReadState, Topics};
 
 /// How often deadlines are checked, and the longest time that a fetch can delay an acknowledgement.
 const TICK: Duration = Duration::from_millis(100);
@@ -48,7 +48,7 @@ pub enum AcquireMode {
 pub enum ShareEvent {
     Acquired(Vec<Acquired>),
     /// A problem that the consumer recovers from.
-    Trouble(String),
+    Warning(String),
     /// A message about accepted or rejected records whose acknowledgement the leader did not confirm.
     Unconfirmed(String),
 }
@@ -85,7 +85,7 @@ pub struct ShareConsumer {
     /// Warnings reported since records last arrived, so that each is reported once.
     reported: BTreeSet<String>,
     events: VecDeque<ShareEvent>,
-    reading: Reading,
+    reading: ReadState,
 }
 
 impl ShareConsumer {
@@ -119,7 +119,7 @@ impl ShareConsumer {
             leaves_uncounted: false,
             reported: BTreeSet::new(),
             events: VecDeque::new(),
-            reading: Reading::default(),
+            reading: ReadState::default(),
         }
     }
 
@@ -158,7 +158,7 @@ impl ShareConsumer {
     }
 
     /// Queues an acknowledgement for the next request to the leader.
-    pub fn acknowledge(&mut self, span: OffsetRange, verdict: Acknowledge) {
+    pub fn acknowledge(&mut self, span: OffsetRange, verdict: AcknowledgeType) {
         if !self.locks.decide(span, verdict) {
             self.report_failed_acknowledgement(
                 (span, verdict),
@@ -240,7 +240,7 @@ impl ShareConsumer {
         // A broker that misses these requests times the member out instead.
         tokio::select! {
             () = answers => {}
-            () = self.clock.wait(cluster.options().patience) => {}
+            () = self.clock.wait(cluster.options().liveness_timeout) => {}
         }
         counting == 0
     }
@@ -346,7 +346,7 @@ impl ShareConsumer {
 
     fn warn(&mut self, warning: String) {
         if self.reported.insert(warning.clone()) {
-            self.events.push_back(ShareEvent::Trouble(warning));
+            self.events.push_back(ShareEvent::Warning(warning));
         }
     }
 }

@@ -36,7 +36,7 @@ impl Group {
         let code = |answer: &DescribeShareGroupOffsetsResponse| {
             answer.groups.first().map_or(0, |one| one.error_code)
         };
-        let answer = self.ask(|_| describe(&[self.id().into()]), i16::MAX, code).await?;
+        let answer = self.call(|_| describe(&[self.id().into()]), i16::MAX, code).await?;
         Ok(answer.groups.first().map(offsets_of).transpose()?.unwrap_or_default())
     }
 
@@ -60,7 +60,7 @@ impl Group {
             topics: starts.chunk_by(|(a, _), (b, _)| a.topic == b.topic).map(topic).collect(),
             ..Default::default()
         };
-        let answer = self.ask(request, i16::MAX, |answer| answer.error_code).await?;
+        let answer = self.call(request, i16::MAX, |answer| answer.error_code).await?;
         BrokerError::check(
             answer.error_code,
             || format!("group {}", self.id()),
@@ -86,7 +86,7 @@ impl Group {
             }],
             ..Default::default()
         };
-        let answer = self.ask(request, i16::MAX, |answer| answer.error_code).await?;
+        let answer = self.call(request, i16::MAX, |answer| answer.error_code).await?;
         BrokerError::check(
             answer.error_code,
             || format!("group {}", self.id()),

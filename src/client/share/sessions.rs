@@ -11,7 +11,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::BrokerId;
 
 use super::exchange::{CLOSE, Exchange, Fetch, OPEN, Response};
-use super::locks::{Acknowledge, OffsetRange, PartitionId};
+use super::locks::{AcknowledgeType, OffsetRange, PartitionId};
 use super::{AcquireMode, Acquired, Done, ShareConsumer, ShareEvent, TICK, has_moved};
 use crate::{BrokerError, ClientError};
 
@@ -51,7 +51,7 @@ impl ShareConsumer {
             let due = self.locks.due(leader, now);
             // A ShareFetch cannot carry renewals, and would fetch from every partition that it names.
             let fits_fetch = |(span, kind): &(OffsetRange, _)| {
-                *kind != Acknowledge::Renew && session.led.contains(&span.partition)
+                *kind != AcknowledgeType::Renew && session.led.contains(&span.partition)
             };
             let records_max = match may_fetch && due.iter().all(fits_fetch) {
                 true if is_exact => room.div_ceil(fetching),
@@ -101,7 +101,7 @@ impl ShareConsumer {
         &mut self,
         leader: BrokerId,
         epoch: i32,
-        acknowledgements: Vec<(OffsetRange, Acknowledge)>,
+        acknowledgements: Vec<(OffsetRange, AcknowledgeType)>,
         fetch: Option<Fetch>,
     ) {
         let (group, member) = (self.member.group.id().into(), self.member.id.clone());
@@ -158,7 +158,7 @@ impl ShareConsumer {
             let data = answer.partitions.get(&span.partition);
             let code = ErrorCode::from_wire(data.map_or(0, |data| data.acknowledge_error_code));
             match code {
-                ErrorCode::None if kind == Acknowledge::Renew => {
+                ErrorCode::None if kind == AcknowledgeType::Renew => {
                     self.locks.repeat((span, kind), renew_at, false);
                 }
                 ErrorCode::None => self.locks.remove(span, exchange.leader),
@@ -172,7 +172,7 @@ impl ShareConsumer {
                     self.is_stale |= has_moved(code);
                     match kind {
                         // The group may only have renewals disabled, so the final acknowledgement is still attempted.
-                        Acknowledge::Renew => self.locks.repeat((span, kind), Duration::MAX, true),
+                        AcknowledgeType::Renew => self.locks.repeat((span, kind), Duration::MAX, true),
                         _ => self.locks.remove(span, exchange.leader),
                     }
                     let message =
@@ -218,16 +218,16 @@ impl ShareConsumer {
     /// Reports an acknowledgement that failed. A failed release is ignored, as the record is redelivered anyway.
     pub(super) fn report_failed_acknowledgement(
         &mut self,
-        (span, kind): (OffsetRange, Acknowledge),
+        (span, kind): (OffsetRange, AcknowledgeType),
         why: &str,
     ) {
         self.unconfirmed.add(span, kind);
         let to = if span.last > span.first { format!(" to {}", span.last) } else { String::new() };
         let place = format!("{}, offset {}{to}", self.name_of(span.partition), span.first);
         self.events.push_back(match kind {
-            Acknowledge::Gap | Acknowledge::Release => return,
-            Acknowledge::Renew => {
-                ShareEvent::Trouble(format!("{place}: failed to renew the acquisition lock: {why}"))
+            AcknowledgeType::Gap | AcknowledgeType::Release => return,
+            AcknowledgeType::Renew => {
+                ShareEvent::Warning(format!("{place}: failed to renew the acquisition lock: {why}"))
             }
             _ => ShareEvent::Unconfirmed(format!(
                 "{place}: the acknowledgement failed, so the record may be redelivered: {why}"

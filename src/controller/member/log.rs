@@ -69,11 +69,11 @@ impl ReplicaLog {
     ) -> Result<Opened, ControllerError> {
         let folder = home.claimant.folder();
         let disk = Arc::clone(&home.home.disk);
-        disk.create_folder(&folder).map_err(io(&folder))?;
+        disk.create_dir(&folder).map_err(io(&folder))?;
         let marker = folder.join(VOTELESS_FILE);
         let replayed = &found.replayed;
         // A directory that was formatted for voters by name has theirs, with the ids of their directories.
-        let has_snapshot = replayed.snapshot.is_some_and(|id| id != Snapshot::FORMATTED);
+        let has_snapshot = replayed.snapshot.is_some_and(|id| id != Snapshot::BOOTSTRAP);
         let is_bare = replayed.segments.is_empty()
             && !has_snapshot
             && replayed.voters.is_none()
@@ -118,7 +118,7 @@ impl ReplicaLog {
             let key = ReplicaKey::new(node_id, directory_id);
             VoterSet::from_iter([Voter { key, endpoints, kraft_versions: (0, 1) }])
         };
-        home.home.disk.create_folder(&folder).map_err(io(&folder))?;
+        home.home.disk.create_dir(&folder).map_err(io(&folder))?;
         let mut voters = replayed.voters.as_ref().map(|(_, record)| VoterSet::from_record(record));
         // Voters at a negative offset are only in the bootstrap snapshot: the first leader writes them to the log.
         let mut voters_offset = Offset(replayed.end_offset.0 - 1);

@@ -9,7 +9,7 @@ use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
 use klamm_protocol::messages::voters_record;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
-use klamm_record::{BatchRef, ControlKey, ControlType, InflateLimits, Scratch, batches};
+use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, batches};
 use klamm_types::{Offset, Uuid};
 
 use super::message::NO_DIRECTORY;
@@ -265,7 +265,7 @@ impl Membership {
 
     fn read_control_batch(&mut self, base: Offset, batch: &BatchRef<'_>) {
         let mut scratch = Scratch::default();
-        let Ok(mut records) = batch.records(&InflateLimits::default(), &mut scratch) else { return };
+        let Ok(mut records) = batch.records(&DecompressionLimits::default(), &mut scratch) else { return };
         let mut offset = base;
         while let Some(Ok(record)) = records.next() {
             let kind = record.key.and_then(ControlKey::parse).map(|key| key.kind);

@@ -15,7 +15,7 @@ mod tokens;
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, Layers};
-use klamm_metadata::{Image, MetadataRecord, Origin, PartitionRegistration, Rights};
+use klamm_metadata::{Authorization, Image, MetadataRecord, Origin, PartitionRegistration};
 use klamm_protocol::messages::alter_partition_request::{
     AlterPartitionRequest, BrokerState, PartitionData, TopicData,
 };
@@ -56,7 +56,7 @@ struct Cluster {
     /// The incarnation with which each broker registered last.
     lives: u8,
     /// Of who asks.
-    rights: Rights,
+    authorization: Authorization,
     mutations: Mutations,
 }
 
@@ -76,7 +76,7 @@ impl Cluster {
             next_id: 0,
             next_start: 0,
             lives: 0,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
             mutations: Mutations::default(),
         };
         let finalised = FEATURES.iter().filter(|(name, ..)| tracks_eligible || !name.starts_with("eligible"));
@@ -126,7 +126,7 @@ impl Cluster {
             elapsed_ms: self.elapsed_ms,
             next_offset: self.image.end_offset().0,
             cluster_id: CLUSTER_ID,
-            rights: self.rights.clone(),
+            authorization: self.authorization.clone(),
             client: None,
             mutations: &mut self.mutations,
             throttle_time_ms: 0,
@@ -146,7 +146,8 @@ impl Cluster {
         decide: fn(&mut Context<'_>, &R) -> Decision<R::Response>,
         request: &R,
     ) -> R::Response {
-        let origin = Origin { principal: Arc::new(Principal::user(user)), host: Origin::HERE, api: R::KEY };
+        let origin =
+            Origin { principal: Arc::new(Principal::user(user)), host: Origin::LOCALHOST, api: R::KEY };
         let client = Client { origin, client_id: "app".into(), version };
         let decide = on_behalf_of(Some(Arc::new(client)), Needs::Names, decide);
         self.decide(|context| decide(context, request))

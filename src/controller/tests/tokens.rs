@@ -2,7 +2,7 @@
 
 use klamm_config::STANDARD_AUTHORIZER;
 use klamm_metadata::Origin;
-use klamm_metadata::rights::authorizer_of;
+use klamm_metadata::authorization::authorizer_of;
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::create_delegation_token_request::{
     CreatableRenewers, CreateDelegationTokenRequest,
@@ -186,10 +186,10 @@ fn whoever_asks_for_somebody_else_needs_a_right_to_that_user() {
     for (user, code) in [("root", ErrorCode::None), ("anna", ErrorCode::DelegationTokenAuthorizationFailed)] {
         let origin = Origin {
             principal: Arc::new(Principal::user(user)),
-            host: Origin::HERE,
+            host: Origin::LOCALHOST,
             api: ApiKey::CreateDelegationToken,
         };
-        cluster.rights = Rights::new(&authorizer, cluster.image.acls().index(), &origin);
+        cluster.authorization = Authorization::new(&authorizer, cluster.image.acls().index(), &origin);
         let answer = cluster.make(&Principal::user(user), &of("User", "bert"));
         assert_eq!(ErrorCode::from_wire(answer.error_code), code);
         assert_eq!((&*answer.principal_name, &*answer.token_requester_principal_name), ("bert", user));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm_config::MemberTimes;
+use klamm_config::MemberTimeouts;
 use klamm_metadata::{ConfigResource, ConfigResourceType};
 use klamm_protocol::{ErrorCode, Str};
 
@@ -21,7 +21,7 @@ pub(super) fn group_overrides(step: &Step<'_>, group_id: &str) -> Arc<BTreeMap<S
 
 /// The time until a target assignment computed at `computed_ms` may be replaced. 0 for `computed_ms` means none was
 /// computed.
-pub(super) fn until_next_target_ms(step: &Step<'_>, times: MemberTimes, computed_ms: i64) -> i64 {
+pub(super) fn until_next_target_ms(step: &Step<'_>, times: MemberTimeouts, computed_ms: i64) -> i64 {
     let interval_ms = i64::from(times.assignment_interval_ms);
     match step.now.wall_ms.saturating_sub(computed_ms) {
         age_ms if computed_ms != 0 && (0..interval_ms).contains(&age_ms) => interval_ms - age_ms,

@@ -11,7 +11,7 @@ pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, In
 pub(super) use classic::{Join, join_error, sync_error};
 pub use consumer::ConsumerGroup;
 use klamm_protocol::Str;
-pub use share::{ShareGroup, StateChange, StateErrand, StateReport};
+pub use share::{ShareGroup, StateChange, StateReport, StateTask};
 
 use super::records::ForeignKind;
 

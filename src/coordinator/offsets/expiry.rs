@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use klamm_protocol::Str;
 
-use super::Committed;
+use super::CommittedOffset;
 use crate::group::{ClassicGroup, ClassicState, Group};
 use crate::state::State;
 use crate::step::Step;
@@ -30,7 +30,7 @@ impl State {
         let Some(group) = self.groups.get(group_id) else { return };
         let (now_ms, retention_ms) = (step.now.wall_ms, step.settings.offsets_retention_ms);
         if let Some(since) = retention_of(group) {
-            let is_expired = |topic: &Str, partition: i32, committed: &Committed| {
+            let is_expired = |topic: &Str, partition: i32, committed: &CommittedOffset| {
                 has_expired(committed, since, now_ms, retention_ms)
                     && !group.is_subscribed_to(topic)
                     && !self.offsets.is_pending(group_id, topic, partition)
@@ -82,7 +82,7 @@ fn retention_of_classic(group: &ClassicGroup) -> Option<Since> {
     }
 }
 
-fn has_expired(committed: &Committed, since: Since, now_ms: i64, retention_ms: i64) -> bool {
+fn has_expired(committed: &CommittedOffset, since: Since, now_ms: i64, retention_ms: i64) -> bool {
     if committed.expire_timestamp_ms != -1 {
         return now_ms >= committed.expire_timestamp_ms;
     }
@@ -106,7 +106,7 @@ mod tests {
     use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
     use klamm_types::{Offset, ProducerId, Uuid};
 
-    use crate::{GroupRecord, Now, Shard, Surroundings};
+    use crate::{GroupRecord, Now, Shard, StepContext};
 
     const DAY_MS: i64 = 24 * 3600 * 1000;
 
@@ -149,11 +149,11 @@ mod tests {
     /// Runs expiration `days` after the Unix epoch. The default retention is seven days.
     fn expire(shard: &mut Shard, days: i64) {
         let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
-        let mut draw_id = || Uuid::ZERO;
+        let mut generate_id = || Uuid::ZERO;
         for act in [Shard::loaded, Shard::expire] {
             let now = Now { wall_ms: days * DAY_MS, timer_ms: 0 };
-            let (image, settings, draw_id) = (&image, &settings, &mut draw_id);
-            act(shard, Surroundings { now, image, settings, record_bytes_max: 1 << 20, draw_id });
+            let (image, settings, generate_id) = (&image, &settings, &mut generate_id);
+            act(shard, StepContext { now, image, settings, record_bytes_max: 1 << 20, generate_id });
         }
     }
 

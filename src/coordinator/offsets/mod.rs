@@ -14,7 +14,7 @@ use klamm_types::Uuid;
 use super::records::GroupRecord;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Committed {
+pub struct CommittedOffset {
     /// The next offset to read.
     pub offset: i64,
     /// The leader epoch of the record before it, or -1.
@@ -32,7 +32,7 @@ pub struct Committed {
 /// Stands for the offset of a record that is not appended yet, which follows all others.
 pub(super) const NEWEST: i64 = i64::MAX;
 
-impl Committed {
+impl CommittedOffset {
     fn new(value: &OffsetCommitValue, record_offset: i64) -> Self {
         Self {
             offset: value.offset,
@@ -47,7 +47,7 @@ impl Committed {
 }
 
 /// The offsets of one group, by topic and partition.
-type GroupOffsets = BTreeMap<Str, BTreeMap<i32, Committed>>;
+type GroupOffsets = BTreeMap<Str, BTreeMap<i32, CommittedOffset>>;
 
 /// All committed offsets of a shard.
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl Offsets {
     ) {
         let position = self.position(record_offset);
         match value {
-            Some(value) => insert(&mut self.groups, key, Committed::new(value, position)),
+            Some(value) => insert(&mut self.groups, key, CommittedOffset::new(value, position)),
             None => {
                 remove(&mut self.groups, key);
                 for groups in self.pending.values_mut() {
@@ -95,7 +95,7 @@ impl Offsets {
     ) {
         let position = self.position(record_offset);
         let groups = self.pending.entry(producer_id).or_default();
-        insert(groups, key, Committed::new(value, position));
+        insert(groups, key, CommittedOffset::new(value, position));
     }
 
     /// Commits or aborts the producer's pending offsets. A later commit of the same partition is not overwritten.
@@ -118,7 +118,7 @@ impl Offsets {
         }
     }
 
-    pub(super) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&Committed> {
+    pub(super) fn get(&self, group_id: &str, topic: &str, partition: i32) -> Option<&CommittedOffset> {
         self.groups.get(group_id)?.get(topic)?.get(&partition)
     }
 
@@ -143,7 +143,7 @@ impl Offsets {
     pub(super) fn tombstones(
         &self,
         group_id: &str,
-        chosen: impl Fn(&Str, i32, &Committed) -> bool,
+        chosen: impl Fn(&Str, i32, &CommittedOffset) -> bool,
     ) -> Vec<GroupRecord> {
         let Some((group, topics)) = self.groups.get_key_value(group_id) else { return Vec::new() };
         let mut tombstones = Vec::new();
@@ -186,7 +186,7 @@ fn tombstone(group: &Str, topic: &Str, partition: i32) -> GroupRecord {
     GroupRecord::OffsetCommit(key, None)
 }
 
-fn insert(groups: &mut HashMap<Str, GroupOffsets>, key: &OffsetCommitKey, committed: Committed) {
+fn insert(groups: &mut HashMap<Str, GroupOffsets>, key: &OffsetCommitKey, committed: CommittedOffset) {
     if let Some(topics) = groups.get_mut(&key.group)
         && let Some(partitions) = topics.get_mut(&key.topic)
     {

@@ -20,7 +20,7 @@ use klamm_protocol::messages::offset_fetch_response::{
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::Committed;
+use super::CommittedOffset;
 use crate::api::ApiError;
 use crate::group::{ClassicState, Group};
 use crate::partition::is_group_id;
@@ -154,7 +154,7 @@ impl State {
         group_id: &Str,
         topic: &Str,
         partition_index: i32,
-        committed: Option<&Committed>,
+        committed: Option<&CommittedOffset>,
         require_stable: bool,
     ) -> OffsetFetchResponsePartitions {
         let mut fetched = OffsetFetchResponsePartitions {
@@ -222,7 +222,7 @@ impl State {
 }
 
 /// Compares topic ids if both are known.
-fn is_of_topic(committed: &Committed, topic_id: Uuid) -> bool {
+fn is_of_topic(committed: &CommittedOffset, topic_id: Uuid) -> bool {
     committed.topic_id.is_zero() || topic_id.is_zero() || committed.topic_id == topic_id
 }
 

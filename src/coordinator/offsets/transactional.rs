@@ -104,25 +104,25 @@ mod tests {
     use klamm_types::{Offset, ProducerEpoch, ProducerId, Uuid};
 
     use crate::{
-        Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, Surroundings, Token,
+        Client, ClientRequest, Effects, GroupRecord, Now, Request, Response, Shard, StepContext, Token,
         TransactionalCommit, replay,
     };
 
     const PRODUCER: ProducerId = ProducerId(7);
 
-    fn handle(shard: &mut Shard, version: i16, request: Request) -> (Answer, Effects) {
+    fn handle(shard: &mut Shard, version: i16, request: Request) -> (Response, Effects) {
         let (image, settings) = (Arc::new(Image::default()), GroupSettings::default());
-        let mut draw_id = || Uuid::ZERO;
-        let context = Surroundings {
+        let mut generate_id = || Uuid::ZERO;
+        let context = StepContext {
             now: Now::default(),
             image: &image,
             settings: &settings,
             record_bytes_max: 1 << 20,
-            draw_id: &mut draw_id,
+            generate_id: &mut generate_id,
         };
-        let requested = Asked { token: Token(0), client: Client::default(), version, request };
+        let requested = ClientRequest { token: Token(0), client: Client::default(), version, request };
         let mut effects = shard.handle(context, requested);
-        let (_, answer) = effects.answers.remove(0);
+        let (_, answer) = effects.responses.remove(0);
         (answer, effects)
     }
 
@@ -148,7 +148,7 @@ mod tests {
     fn in_transaction(shard: &mut Shard, version: i16, request: OffsetCommitRequest) -> (ErrorCode, Effects) {
         let commit = TransactionalCommit { producer_id: PRODUCER, producer_epoch: ProducerEpoch(3), request };
         let (answer, effects) = handle(shard, version, Request::TxnOffsetCommit(commit));
-        let Answer::OffsetCommit(response) = answer else { panic!("{answer:?}") };
+        let Response::OffsetCommit(response) = answer else { panic!("{answer:?}") };
         (ErrorCode::from_wire(response.topics[0].partitions[0].error_code), effects)
     }
 
@@ -168,7 +168,7 @@ mod tests {
         let mut send = |require_stable| {
             let request = Request::OffsetFetch { group: group.clone(), require_stable };
             let (answer, _) = handle(shard, 10, request);
-            let Answer::OffsetFetch(response) = answer else { panic!("{answer:?}") };
+            let Response::OffsetFetch(response) = answer else { panic!("{answer:?}") };
             response.topics[0].partitions[0].clone()
         };
         (send(false).committed_offset, ErrorCode::from_wire(send(true).error_code))

@@ -11,7 +11,7 @@ mod progress;
 pub mod state;
 
 pub use partition::{
-    AcknowledgeError, Acknowledgement, Acquired, Acquisition, Cause, DeadLetters, InFlight, LogBatch,
-    ShareLog, SharePartition, Terms, Timed, Unfinished, Verdict, Wanted,
+    AcknowledgeError, AcknowledgeType, Acknowledgement, AcquireRequest, Acquired, Acquisition, Cause,
+    DeadLetters, DelayedRecord, InFlight, LogBatch, ShareContext, ShareLog, SharePartition, Unfinished,
 };
 pub use progress::{DelayMark, DeliveryState, NO_OFFSET, Progress, ShareKey, StateBatch, Summary};

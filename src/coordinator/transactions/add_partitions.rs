@@ -93,11 +93,11 @@ impl State {
                 None
             }
         };
-        let mut asked = request.topics.iter().flat_map(|topic| {
+        let mut requested = request.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (topic.name.clone(), *partition)).collect::<Vec<_>>()
         });
         // All or none: a transaction that lacks a partition would not be atomic.
-        if asked.clone().any(|(topic, partition)| rejected(&topic, partition).is_some()) {
+        if requested.clone().any(|(topic, partition)| rejected(&topic, partition).is_some()) {
             return Ok(result_of(request, |topic, partition| {
                 rejected(topic, partition).unwrap_or(ErrorCode::OperationNotAttempted)
             }));
@@ -112,7 +112,7 @@ impl State {
         }
         let client_version = if version >= BROKER_REQUESTS_FROM { TRANSACTION_V2 } else { 0 };
         let producer = (request.producer_id, request.producer_epoch);
-        self.add(step, &request.transactional_id, producer, client_version, &mut asked)?;
+        self.add(step, &request.transactional_id, producer, client_version, &mut requested)?;
         Ok(result_of(request, |_, _| ErrorCode::None))
     }
 
@@ -122,10 +122,10 @@ impl State {
         request: &AddOffsetsToTxnRequest,
         partition: i32,
     ) -> Result<AddOffsetsToTxnResponse, ErrorCode> {
-        let mut asked = std::iter::once((Str::from_static(OFFSETS_TOPIC), partition));
+        let mut requested = std::iter::once((Str::from_static(OFFSETS_TOPIC), partition));
         // Only transactions v1 clients send this; in v2 the group coordinator adds the partition itself.
         let producer = (request.producer_id, request.producer_epoch);
-        self.add(step, &request.transactional_id, producer, 0, &mut asked)?;
+        self.add(step, &request.transactional_id, producer, 0, &mut requested)?;
         Ok(AddOffsetsToTxnResponse::default())
     }
 
@@ -152,7 +152,7 @@ impl State {
         id: &Str,
         (producer_id, producer_epoch): (i64, i16),
         client_version: i16,
-        asked: &mut dyn Iterator<Item = Partition>,
+        requested: &mut dyn Iterator<Item = Partition>,
     ) -> Result<(), ErrorCode> {
         if id.is_empty() {
             return Err(ErrorCode::InvalidRequest);
@@ -170,7 +170,7 @@ impl State {
         }
         let is_ongoing = known.status == Status::Ongoing;
         let new: BTreeSet<Partition> =
-            asked.filter(|partition| !is_ongoing || !known.partitions.contains(partition)).collect();
+            requested.filter(|partition| !is_ongoing || !known.partitions.contains(partition)).collect();
         if is_ongoing && new.is_empty() {
             return Ok(());
         }

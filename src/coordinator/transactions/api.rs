@@ -26,7 +26,7 @@ use crate::step::Now;
 pub type Partition = (Str, i32);
 
 /// The inputs of a call.
-pub struct Surroundings<'a> {
+pub struct StepContext<'a> {
     pub now: Now,
     pub image: &'a Arc<Image>,
     pub settings: &'a TransactionSettings,
@@ -37,7 +37,7 @@ pub struct Surroundings<'a> {
 }
 
 #[derive(Debug, Clone)]
-pub struct Asked {
+pub struct ClientRequest {
     pub token: Token,
     pub client: Client,
     pub version: i16,
@@ -70,7 +70,7 @@ pub enum Request {
 
 #[derive(Debug, Clone, PartialEq)]
 #[allow(missing_docs, reason = "the names are Kafka's")]
-pub enum Answer {
+pub enum Response {
     InitProducerId(InitProducerIdResponse),
     /// Combined by [`super::join_results`].
     AddPartitions(AddPartitionsToTxnResult),
@@ -85,11 +85,11 @@ pub struct Effects {
     /// Appended in order, atomically.
     pub records: Vec<TransactionRecord>,
     /// May be sent once the records are committed.
-    pub answers: Vec<(Token, Answer)>,
+    pub responses: Vec<(Token, Response)>,
     /// May be sent once the records are committed.
     pub markers: Vec<Marker>,
     /// Requests that need a producer id while the pool is empty. They have had no effect.
-    pub again: Vec<Asked>,
+    pub deferred: Vec<ClientRequest>,
     /// The pool was empty when an id was needed.
     pub needs_producer_ids: bool,
 }
@@ -116,7 +116,7 @@ pub struct Marker {
 
 /// The results of writing a marker to some or all of its partitions.
 #[derive(Debug, Clone)]
-pub struct Marked {
+pub struct MarkerResponse {
     pub id: MarkerId,
     pub transactional_id: Str,
     pub results: Vec<(Partition, MarkerResult)>,
@@ -129,7 +129,7 @@ pub enum MarkerResult {
     /// A retriable error.
     Retry,
     /// It is no longer needed: a newer producer epoch or coordinator has taken over.
-    Over,
+    Obsolete,
 }
 
 impl MarkerResult {
@@ -141,7 +141,7 @@ impl MarkerResult {
             ErrorCode::InvalidProducerEpoch
             | ErrorCode::TransactionCoordinatorFenced
             | ErrorCode::UnsupportedForMessageFormat
-            | ErrorCode::UnsupportedVersion => Self::Over,
+            | ErrorCode::UnsupportedVersion => Self::Obsolete,
             _ => Self::Retry,
         }
     }

@@ -8,7 +8,7 @@ use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
 
 use super::add_partitions::result_of;
-use super::api::{Answer, Request};
+use super::api::{Request, Response};
 
 /// The first request versions that support PRODUCER_FENCED.
 const INIT_FENCED_ERROR_FROM: i16 = 4;
@@ -16,13 +16,13 @@ const FENCED_ERROR_FROM: i16 = 2;
 
 impl Request {
     #[must_use]
-    pub fn refuse(&self, version: i16, code: ErrorCode) -> Answer {
+    pub fn error_response(&self, version: i16, code: ErrorCode) -> Response {
         let known = |since: i16| match code {
             ErrorCode::ProducerFenced if version < since => ErrorCode::InvalidProducerEpoch,
             code => code,
         };
         match self {
-            Self::InitProducerId(_) => Answer::InitProducerId(InitProducerIdResponse {
+            Self::InitProducerId(_) => Response::InitProducerId(InitProducerIdResponse {
                 error_code: known(INIT_FENCED_ERROR_FROM).code(),
                 producer_id: -1,
                 producer_epoch: -1,
@@ -30,13 +30,13 @@ impl Request {
             }),
             Self::AddPartitions { transaction, .. } => {
                 let code = known(FENCED_ERROR_FROM);
-                Answer::AddPartitions(result_of(transaction, |_, _| code))
+                Response::AddPartitions(result_of(transaction, |_, _| code))
             }
-            Self::AddOffsets { .. } => Answer::AddOffsets(AddOffsetsToTxnResponse {
+            Self::AddOffsets { .. } => Response::AddOffsets(AddOffsetsToTxnResponse {
                 error_code: known(FENCED_ERROR_FROM).code(),
                 ..AddOffsetsToTxnResponse::default()
             }),
-            Self::EndTxn(_) => Answer::EndTxn(EndTxnResponse {
+            Self::EndTxn(_) => Response::EndTxn(EndTxnResponse {
                 error_code: known(FENCED_ERROR_FROM).code(),
                 producer_id: -1,
                 producer_epoch: -1,
@@ -48,9 +48,9 @@ impl Request {
                     transactional_id: id.clone(),
                     ..TransactionState::default()
                 });
-                Answer::DescribeTransactions(rejected.collect())
+                Response::DescribeTransactions(rejected.collect())
             }
-            Self::ListTransactions(_) => Answer::ListTransactions(ListTransactionsResponse {
+            Self::ListTransactions(_) => Response::ListTransactions(ListTransactionsResponse {
                 error_code: code.code(),
                 ..ListTransactionsResponse::default()
             }),

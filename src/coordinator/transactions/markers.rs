@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use klamm_protocol::Str;
 use klamm_types::{ProducerEpoch, ProducerId};
 
-use super::api::{Marked, Marker, MarkerId, MarkerResult, Partition};
+use super::api::{Marker, MarkerId, MarkerResponse, MarkerResult, Partition};
 use super::state::{PendingMarkers, State, Step};
 use super::transaction::{Status, Transaction};
 
@@ -53,7 +53,7 @@ impl State {
         }
     }
 
-    pub(super) fn on_marker_response(&mut self, step: &mut Step<'_>, marked: &Marked) {
+    pub(super) fn on_marker_response(&mut self, step: &mut Step<'_>, marked: &MarkerResponse) {
         let id = &marked.transactional_id;
         // A late result from an earlier transaction is ignored.
         let Some(pending_markers) =
@@ -64,7 +64,7 @@ impl State {
         let had_retries = !pending_markers.retry.is_empty();
         for (partition, result) in &marked.results {
             match result {
-                MarkerResult::Written | MarkerResult::Over => {
+                MarkerResult::Written | MarkerResult::Obsolete => {
                     pending_markers.left.remove(partition);
                     pending_markers.retry.remove(partition);
                 }

@@ -46,7 +46,8 @@ mod tests;
 
 pub use add_partitions::{join_results, split_request};
 pub use api::{
-    Answer, Asked, Effects, Marked, Marker, MarkerId, MarkerResult, Partition, Request, Surroundings,
+    ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Partition, Request, Response,
+    StepContext,
 };
 pub use errors::append_error;
 pub use klamm_config::TransactionSettings;

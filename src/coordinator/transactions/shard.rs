@@ -1,7 +1,7 @@
 //! The transaction coordinator for one partition of `__transaction_state`: requests, time and topic changes in;
 //! records, responses and markers out.
 
-use super::api::{Answer, Asked, Effects, Marked, Request, Surroundings};
+use super::api::{ClientRequest, Effects, MarkerResponse, Request, Response, StepContext};
 use super::records::TransactionRecord;
 use super::state::{NoProducerId, State, Step};
 use super::transaction::Transaction;
@@ -37,24 +37,24 @@ impl Shard {
     }
 
     /// Call after the log is replayed; resumes the prepared transactions.
-    pub fn loaded(&mut self, context: Surroundings<'_>) -> Effects {
+    pub fn loaded(&mut self, context: StepContext<'_>) -> Effects {
         // Marker ids must differ from those of an earlier shard of this partition.
         self.state.last_marker = (context.now.timer_ms.max(0) as u64) << 20;
         self.step(context, State::resume_prepared)
     }
 
-    pub fn handle(&mut self, context: Surroundings<'_>, asked: Asked) -> Effects {
-        self.step(context, |state, step| match state.handle(step, &asked) {
-            Ok(response) => step.effects.answers.push((asked.token, response)),
+    pub fn handle(&mut self, context: StepContext<'_>, incoming: ClientRequest) -> Effects {
+        self.step(context, |state, step| match state.handle(step, &incoming) {
+            Ok(response) => step.effects.responses.push((incoming.token, response)),
             Err(NoProducerId) => {
                 step.effects.needs_producer_ids = true;
-                step.effects.again.push(asked);
+                step.effects.deferred.push(incoming);
             }
         })
     }
 
     /// The records of several results form one batch.
-    pub fn marked(&mut self, context: Surroundings<'_>, results: &[Marked]) -> Effects {
+    pub fn on_marker_responses(&mut self, context: StepContext<'_>, results: &[MarkerResponse]) -> Effects {
         self.step(context, |state, step| {
             for marked in results {
                 state.on_marker_response(step, marked);
@@ -79,7 +79,7 @@ impl Shard {
     }
 
     /// Retries markers and aborts timed-out transactions; `None` if nothing is due.
-    pub fn tick(&mut self, context: Surroundings<'_>) -> Option<Effects> {
+    pub fn tick(&mut self, context: StepContext<'_>) -> Option<Effects> {
         self.record_clocks(&context);
         let Now { timer_ms, .. } = context.now;
         if self.next_deadline_ms()? > timer_ms {
@@ -99,11 +99,11 @@ impl Shard {
     }
 
     /// Removes idle transactional ids.
-    pub fn expire(&mut self, context: Surroundings<'_>) -> Effects {
+    pub fn expire(&mut self, context: StepContext<'_>) -> Effects {
         self.step(context, State::expire)
     }
 
-    pub fn follow(&mut self, context: Surroundings<'_>, changes: &TopicChanges) -> Effects {
+    pub fn on_topic_changes(&mut self, context: StepContext<'_>, changes: &TopicChanges) -> Effects {
         self.step(context, |state, step| state.on_topics_deleted(step, &changes.gone))
     }
 
@@ -123,12 +123,12 @@ impl Shard {
         self.state.transactions.get(transactional_id)
     }
 
-    fn record_clocks(&mut self, context: &Surroundings<'_>) {
+    fn record_clocks(&mut self, context: &StepContext<'_>) {
         self.wall_ahead_ms = context.now.wall_ms.saturating_sub(context.now.timer_ms);
         self.abort_interval_ms = context.settings.abort_interval_ms;
     }
 
-    fn step(&mut self, context: Surroundings<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
+    fn step(&mut self, context: StepContext<'_>, act: impl FnOnce(&mut State, &mut Step<'_>)) -> Effects {
         self.record_clocks(&context);
         let mut step = Step { context, effects: Effects::default() };
         act(&mut self.state, &mut step);
@@ -137,24 +137,24 @@ impl Shard {
 }
 
 impl State {
-    fn handle(&mut self, step: &mut Step<'_>, asked: &Asked) -> Result<Answer, NoProducerId> {
-        let refuse = |code| asked.request.refuse(asked.version, code);
-        let result = match &asked.request {
+    fn handle(&mut self, step: &mut Step<'_>, incoming: &ClientRequest) -> Result<Response, NoProducerId> {
+        let error_response = |code| incoming.request.error_response(incoming.version, code);
+        let result = match &incoming.request {
             Request::InitProducerId(request) => {
-                self.init_producer_id(step, &asked.client, request)?.map(Answer::InitProducerId)
+                self.init_producer_id(step, &incoming.client, request)?.map(Response::InitProducerId)
             }
-            Request::AddPartitions { transaction, unauthorized } => {
-                self.add_partitions(step, asked.version, transaction, unauthorized).map(Answer::AddPartitions)
-            }
+            Request::AddPartitions { transaction, unauthorized } => self
+                .add_partitions(step, incoming.version, transaction, unauthorized)
+                .map(Response::AddPartitions),
             Request::AddOffsets { request, partition } => {
-                self.add_offsets(step, request, *partition).map(Answer::AddOffsets)
+                self.add_offsets(step, request, *partition).map(Response::AddOffsets)
             }
-            Request::EndTxn(request) => self.end_txn(step, asked.version, request)?.map(Answer::EndTxn),
+            Request::EndTxn(request) => self.end_txn(step, incoming.version, request)?.map(Response::EndTxn),
             Request::DescribeTransactions(ids) => {
-                Ok(Answer::DescribeTransactions(ids.iter().map(|id| self.describe(id)).collect()))
+                Ok(Response::DescribeTransactions(ids.iter().map(|id| self.describe(id)).collect()))
             }
-            Request::ListTransactions(request) => self.list(step, request).map(Answer::ListTransactions),
+            Request::ListTransactions(request) => self.list(step, request).map(Response::ListTransactions),
         };
-        Ok(result.unwrap_or_else(refuse))
+        Ok(result.unwrap_or_else(error_response))
     }
 }

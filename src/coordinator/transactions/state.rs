@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use klamm_protocol::Str;
 
-use super::api::{Effects, MarkerId, Partition, Surroundings};
+use super::api::{Effects, MarkerId, Partition, StepContext};
 use super::records::TransactionRecord;
 use super::transaction::Transaction;
 
@@ -36,7 +36,7 @@ pub(super) struct PendingMarkers {
 }
 
 pub(super) struct Step<'a> {
-    pub(super) context: Surroundings<'a>,
+    pub(super) context: StepContext<'a>,
     pub(super) effects: Effects,
 }
 

@@ -9,7 +9,7 @@ use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateRespon
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use klamm_protocol::{ErrorCode, Request};
-use klamm_security::client::{Exchange, Proof};
+use klamm_security::client::{ClientCredentials, Exchange};
 use klamm_security::{Mechanism, Secret, jwt};
 use klamm_types::random;
 
@@ -20,7 +20,7 @@ use super::error::ConnectionError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Login {
     /// Name and password, or a token that does not change.
-    By(Proof),
+    By(ClientCredentials),
     /// A token that is read from a file each time; another process renews it.
     TokenFile { path: PathBuf, extensions: Vec<(String, String)> },
     /// An unsigned token with these claims, for brokers that accept one.
@@ -41,10 +41,10 @@ impl Login {
     pub fn described(&self) -> String {
         let mechanism = self.mechanism();
         match self {
-            Self::By(Proof::Plain(login)) => format!("as {} by {mechanism}", login.user),
-            Self::By(Proof::Scram { user, .. }) => format!("as {user} by {mechanism}"),
+            Self::By(ClientCredentials::Plain(login)) => format!("as {} by {mechanism}", login.user),
+            Self::By(ClientCredentials::Scram { user, .. }) => format!("as {user} by {mechanism}"),
             Self::TokenFile { path, .. } => format!("by {mechanism} with {}", path.display()),
-            Self::By(Proof::Bearer { .. }) | Self::Unsecured { .. } => format!("by {mechanism}"),
+            Self::By(ClientCredentials::Bearer { .. }) | Self::Unsecured { .. } => format!("by {mechanism}"),
         }
     }
 
@@ -52,27 +52,30 @@ impl Login {
     #[must_use]
     pub fn user(&self) -> Option<&str> {
         match self {
-            Self::By(Proof::Plain(login)) => Some(&login.user),
-            Self::By(Proof::Scram { user, by_token: false, .. }) => Some(user),
+            Self::By(ClientCredentials::Plain(login)) => Some(&login.user),
+            Self::By(ClientCredentials::Scram { user, by_token: false, .. }) => Some(user),
             _ => None,
         }
     }
 
     /// The current credentials.
-    fn proof(&self, now_ms: i64) -> Result<Proof, String> {
+    fn proof(&self, now_ms: i64) -> Result<ClientCredentials, String> {
         match self {
             Self::By(proof) => Ok(proof.clone()),
             Self::TokenFile { path, extensions } => {
                 let token = std::fs::read_to_string(path).map_err(|error| error.to_string())?;
                 match token.trim() {
                     "" => Err("the file is empty".to_owned()),
-                    token => Ok(Proof::Bearer { token: Secret::new(token), extensions: extensions.clone() }),
+                    token => Ok(ClientCredentials::Bearer {
+                        token: Secret::new(token),
+                        extensions: extensions.clone(),
+                    }),
                 }
             }
             Self::Unsecured { claims, lifetime, extensions } => {
                 let lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
                 let token = jwt::unsecured(claims, now_ms, lifetime_ms);
-                Ok(Proof::Bearer { token, extensions: extensions.clone() })
+                Ok(ClientCredentials::Bearer { token, extensions: extensions.clone() })
             }
         }
     }
@@ -127,7 +130,7 @@ impl Entry {
             let why = why.map_or_else(|| code.message().to_owned(), |why| why.to_string());
             return Err(format!("{why} ({})", code.name()));
         }
-        Ok(match self.exchange.answer(&answer.auth_bytes).map_err(|why| why.to_string())? {
+        Ok(match self.exchange.evaluate_challenge(&answer.auth_bytes).map_err(|why| why.to_string())? {
             Some(next) => Entered::Not(said(next)),
             None => {
                 let lifetime_ms = u64::try_from(answer.session_lifetime_ms).unwrap_or(0);

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use klamm_security::certificate::Holder;
+use klamm_security::certificate::CertificateInfo;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
@@ -82,7 +82,9 @@ impl Authority {
             sections.filter_map(|section| section.der).collect()
         };
         let (chain, own) = (certificates(issued), certificates(&self.certificate));
-        let Some(Ok(holder)) = chain.first().map(|certificate| Holder::of(certificate)) else { return false };
+        let Some(Ok(holder)) = chain.first().map(|certificate| CertificateInfo::of(certificate)) else {
+            return false;
+        };
         let named = |host: &String| {
             let kind = if host.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
             holder.alternative_names.contains(&format!("{kind}:{host}"))

@@ -4,7 +4,7 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use klamm_config::{ServerCheck, TlsSettings};
+use klamm_config::{ServerVerification, TlsSettings};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
@@ -104,7 +104,7 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
     let provider = provider(settings)?;
     let authorities = match &settings.trust_store {
         Some(store) => stores::authorities(store, read)?,
-        None if settings.server_check == ServerCheck::Nothing => Vec::new(),
+        None if settings.server_check == ServerVerification::Nothing => Vec::new(),
         None => of_the_system()?,
     };
     let trust = Trust::new(authorities, &provider);

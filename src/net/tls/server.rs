@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use klamm_config::{ClientAuth, ListenerTls};
 use klamm_security::Principal;
-use klamm_security::certificate::Holder;
+use klamm_security::certificate::CertificateInfo;
 use klamm_security::mapping::MappingRules;
 use rustls::{InconsistentKeys, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
@@ -29,7 +29,7 @@ pub struct TlsServer {
 #[derive(Debug)]
 struct Current {
     config: Arc<ServerConfig>,
-    holder: Holder,
+    holder: CertificateInfo,
     inlined: ListenerTls,
 }
 
@@ -107,7 +107,7 @@ impl TlsServer {
             return Ok(Principal::anonymous());
         };
         // It was checked during the handshake.
-        let name = Holder::of(certificate).map(|holder| holder.name).unwrap_or_default();
+        let name = CertificateInfo::of(certificate).map(|holder| holder.name).unwrap_or_default();
         match rules.apply(&name) {
             Some(user) => Ok(Principal::user(&user)),
             None => Err(HandshakeError::Nameless(name)),

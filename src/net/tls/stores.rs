@@ -1,7 +1,7 @@
 //! Keystores and truststores in PEM or PKCS12. The format is detected from the content.
 
 use klamm_config::{KeyStore, Password, Source, TrustStore};
-use klamm_security::certificate::Holder;
+use klamm_security::certificate::CertificateInfo;
 use p12_keystore::{KeyStore as Pkcs12, Pkcs12Archive, Pkcs12ImportPolicy};
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -115,7 +115,7 @@ fn certificates(sections: &[Section], place: &str) -> Result<Vec<CertificateDer<
             place: place.to_owned(),
             why: "a certificate in it is damaged".to_owned(),
         };
-        let der = section.der.as_ref().filter(|der| Holder::of(der).is_ok()).ok_or_else(unusable)?;
+        let der = section.der.as_ref().filter(|der| CertificateInfo::of(der).is_ok()).ok_or_else(unusable)?;
         certificates.push(CertificateDer::from(der.clone()));
     }
     if certificates.is_empty() {
@@ -194,7 +194,7 @@ mod tests {
     }
 
     fn holder(certificates: &[CertificateDer<'static>]) -> String {
-        Holder::of(&certificates[0]).unwrap().name
+        CertificateInfo::of(&certificates[0]).unwrap().name
     }
 
     #[test]

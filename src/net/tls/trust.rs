@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use klamm_config::{ClientAuth, ServerCheck};
-use klamm_security::certificate::Holder;
+use klamm_config::{ClientAuth, ServerVerification};
+use klamm_security::certificate::CertificateInfo;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
@@ -54,8 +54,8 @@ impl Trust {
 }
 
 /// Parses a certificate. Versions before 3, which older `openssl x509 -req` creates by default, are rejected.
-pub(super) fn holder(certificate: &CertificateDer<'_>) -> Result<Holder, Error> {
-    let holder = Holder::of(certificate).map_err(|_| CertificateError::BadEncoding)?;
+pub(super) fn holder(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, Error> {
+    let holder = CertificateInfo::of(certificate).map_err(|_| CertificateError::BadEncoding)?;
     if holder.is_current_version {
         return Ok(holder);
     }
@@ -67,7 +67,7 @@ pub(super) fn holder(certificate: &CertificateDer<'_>) -> Result<Holder, Error> 
 #[derive(Debug)]
 pub(super) struct ServerTrust {
     pub trust: Trust,
-    pub check: ServerCheck,
+    pub check: ServerVerification,
 }
 
 impl ServerCertVerifier for ServerTrust {
@@ -79,7 +79,7 @@ impl ServerCertVerifier for ServerTrust {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        if self.check == ServerCheck::Nothing {
+        if self.check == ServerVerification::Nothing {
             return Ok(ServerCertVerified::assertion());
         }
         let holder = holder(certificate)?;
@@ -88,7 +88,7 @@ impl ServerCertVerifier for ServerTrust {
             let (authorities, algorithms) = (&self.trust.authorities, self.trust.algorithms.all);
             verify_server_cert_signed_by_trust_anchor(&parsed, authorities, intermediates, now, algorithms)?;
         }
-        if self.check == ServerCheck::Name && !is_common_name(&holder, name) {
+        if self.check == ServerVerification::Name && !is_common_name(&holder, name) {
             verify_server_name(&parsed, name)?;
         }
         Ok(ServerCertVerified::assertion())
@@ -118,7 +118,7 @@ impl ServerCertVerifier for ServerTrust {
 }
 
 /// Whether the certificate names no hosts, and is for this one by its common name.
-fn is_common_name(holder: &Holder, name: &ServerName<'_>) -> bool {
+fn is_common_name(holder: &CertificateInfo, name: &ServerName<'_>) -> bool {
     if holder.names_hosts {
         return false;
     }

@@ -15,7 +15,9 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
-use klamm_config::{BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODES, OwnCertificates, Source};
+use klamm_config::{
+    BootstrapCertificates, BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
+};
 use klamm_net::tls::{Authority, TlsError};
 use klamm_security::Secret;
 use klamm_types::{Clock as _, SystemClock};
@@ -31,29 +33,29 @@ use crate::start::host_name;
 const CLIENTS: &str = "klamm-client";
 
 #[derive(Debug, Clone)]
-pub struct OwnTls {
+pub struct BootstrapCertificates {
     folder: PathBuf,
-    certificates: OwnCertificates,
+    certificates: BootstrapCertificates,
 }
 
 #[derive(Debug, Error)]
-pub enum OwnTlsError {
+pub enum BootstrapCertificatesError {
     #[error("{}: {error}", .path.display())]
     File { path: PathBuf, error: io::Error },
     #[error(transparent)]
     Tls(#[from] TlsError),
 }
 
-fn at(path: &Path) -> impl Fn(io::Error) -> OwnTlsError + '_ {
-    |error| OwnTlsError::File { path: path.to_owned(), error }
+fn at(path: &Path) -> impl Fn(io::Error) -> BootstrapCertificatesError + '_ {
+    |error| BootstrapCertificatesError::File { path: path.to_owned(), error }
 }
 
-impl OwnTls {
+impl BootstrapCertificates {
     /// The authority and the clients' files are in `folder`, this node's key in `log_dir`.
     #[must_use]
     pub fn new(folder: &Path, log_dir: &Path) -> Self {
         let certificates =
-            OwnCertificates { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
+            BootstrapCertificates { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
         Self { folder: folder.to_owned(), certificates }
     }
 
@@ -64,12 +66,12 @@ impl OwnTls {
     }
 
     #[must_use]
-    pub fn certificates(&self) -> &OwnCertificates {
+    pub fn certificates(&self) -> &BootstrapCertificates {
         &self.certificates
     }
 
     /// Creates the missing files, if a listener of `config` uses them.
-    pub fn prepare(&self, config: &BrokerConfig) -> Result<(), OwnTlsError> {
+    pub fn prepare(&self, config: &BrokerConfig) -> Result<(), BootstrapCertificatesError> {
         let own = Source::File(self.certificates.node.clone());
         let stores = config.tls.values().filter_map(|tls| tls.settings.key_store.as_ref());
         if !stores.into_iter().any(|store| store.key == own) {
@@ -95,16 +97,20 @@ impl OwnTls {
             if let Some(folder) = node.parent() {
                 fs::create_dir_all(folder).map_err(at(folder))?;
             }
-            replace(node, &authority.issue(NODES, &hosts, now_ms)?, 0o600).map_err(at(node))?;
+            replace(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
         Ok(())
     }
 
     /// The TLS files for clients of a listener. Issues a client certificate if the listener requires one.
-    pub fn for_clients(&self, listener: Option<&ListenerTls>) -> Result<ClientTls, OwnTlsError> {
+    pub fn for_clients(
+        &self,
+        listener: Option<&ListenerTls>,
+    ) -> Result<ClientTls, BootstrapCertificatesError> {
         let authority = self.certificates.authority.clone();
-        let asks = listener.filter(|listener| listener.client_auth == ClientAuth::Required);
-        let trusted = asks.map(|listener| listener.settings.trust_store.as_ref().map(|it| &it.certificates));
+        let requires_certificate = listener.filter(|listener| listener.client_auth == ClientAuth::Required);
+        let trusted = requires_certificate
+            .map(|listener| listener.settings.trust_store.as_ref().map(|it| &it.certificates));
         let certificate = match trusted {
             None => ClientCertificate::Unneeded,
             Some(Some(Source::File(path))) if *path == authority => {
@@ -115,7 +121,7 @@ impl OwnTls {
         Ok(ClientTls { authority, certificate })
     }
 
-    fn client_certificate(&self) -> Result<PathBuf, OwnTlsError> {
+    fn client_certificate(&self) -> Result<PathBuf, BootstrapCertificatesError> {
         let now_ms = SystemClock::new().now_ms();
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let path = self.folder.join("client.pem");
@@ -126,14 +132,14 @@ impl OwnTls {
     }
 
     /// A secret shared by the nodes that have the authority's key.
-    pub fn secret(&self) -> Result<Secret, OwnTlsError> {
+    pub fn secret(&self) -> Result<Secret, BootstrapCertificatesError> {
         let text = self.authority_text(SystemClock::new().now_ms())?;
         // A copy may have different line endings.
         Ok(Secret::new(text.split_whitespace().collect::<String>()))
     }
 
     /// Reads `authority.pem`, and creates it if it is missing. If several nodes race to create it, the first one wins.
-    fn authority_text(&self, now_ms: i64) -> Result<String, OwnTlsError> {
+    fn authority_text(&self, now_ms: i64) -> Result<String, BootstrapCertificatesError> {
         let path = self.folder.join("authority.pem");
         fs::create_dir_all(&self.folder).map_err(at(&self.folder))?;
         if !path.exists() {

@@ -31,7 +31,7 @@ pub struct ClientLogin {
 
 /// How clients reach a broker.
 #[derive(Debug, Clone)]
-pub struct Reached {
+pub struct ClientEndpoints {
     /// `HOST:PORT,…`: every broker that is known, so that clients find the cluster while one of them is down.
     pub bootstrap: String,
     pub protocol: SecurityProtocol,
@@ -69,7 +69,7 @@ pub struct ClientFilesError {
     error: io::Error,
 }
 
-impl Reached {
+impl ClientEndpoints {
     /// The addresses of the listener of `node` that has TLS and SASL as requested. `None` if there is no such listener.
     #[must_use]
     pub fn of(node: &RunningNode, has_tls: bool, has_login: bool) -> Option<Self> {
@@ -125,7 +125,7 @@ impl ClientFiles {
 
     pub fn write(
         &self,
-        reached: &Reached,
+        endpoints: &ClientEndpoints,
         tls: Option<&ClientTls>,
         login: Option<&ClientLogin>,
     ) -> Result<(), ClientFilesError> {
@@ -134,8 +134,8 @@ impl ClientFiles {
             move |error| ClientFilesError { path, error }
         };
         let mut java = vec![
-            ("bootstrap.servers", reached.bootstrap.clone()),
-            ("security.protocol", reached.protocol.name().to_owned()),
+            ("bootstrap.servers", endpoints.bootstrap.clone()),
+            ("security.protocol", endpoints.protocol.name().to_owned()),
         ];
         let mut librdkafka = java.clone();
         if let Some(ClientLogin { user, password }) = login {
@@ -173,9 +173,10 @@ impl ClientFiles {
                     vec![("ssl.certificate.location", place.clone()), ("ssl.key.location", place)];
             }
         }
-        tell(&self.librdkafka, &head, &librdkafka, &of_librdkafka).map_err(at(&self.librdkafka))?;
+        write_properties(&self.librdkafka, &head, &librdkafka, &of_librdkafka)
+            .map_err(at(&self.librdkafka))?;
         let head = "For Java's clients, Kafka's tools (--command-config) and klamm (-F)";
-        tell(&self.java, head, &java, &of_java).map_err(at(&self.java))
+        write_properties(&self.java, head, &java, &of_java).map_err(at(&self.java))
     }
 }
 
@@ -202,7 +203,7 @@ fn continued(pem: &str) -> String {
 }
 
 /// Writes a properties file. In an existing one, `lines` replace those with the same keys.
-fn tell(path: &Path, head: &str, lines: &[(&str, String)], tls: &Tls) -> io::Result<()> {
+fn write_properties(path: &Path, head: &str, lines: &[(&str, String)], tls: &Tls) -> io::Result<()> {
     let known = match fs::read_to_string(path) {
         Ok(known) => known,
         Err(error) if error.kind() == io::ErrorKind::NotFound => format!("# {head}\n"),
@@ -220,12 +221,12 @@ fn tell(path: &Path, head: &str, lines: &[(&str, String)], tls: &Tls) -> io::Res
             None => text += &format!("{line}\n"),
         }
     }
-    let says =
+    let has_key =
         |prefixes: &[&str]| known.lines().any(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)));
-    if !says(&["ssl."]) {
+    if !has_key(&["ssl."]) {
         missing.extend(&tls.trust);
     }
-    if !says(&[KEY_STORE, "ssl.certificate.", "ssl.key."]) {
+    if !has_key(&[KEY_STORE, "ssl.certificate.", "ssl.key."]) {
         missing.extend(&tls.key);
     }
     for (name, value) in missing {
@@ -241,28 +242,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_there_keeps_what_somebody_added() {
+    fn an_existing_file_keeps_added_settings() {
         let folder = tempfile::tempdir().unwrap();
         let ca = folder.path().join("ca.pem");
         fs::write(&ca, "-----BEGIN CERTIFICATE-----\nbootstrap.servers\n-----END CERTIFICATE-----\n")
             .unwrap();
         let files = ClientFiles::of(folder.path(), None);
-        let mut reached = Reached {
+        let mut endpoints = ClientEndpoints {
             bootstrap: "a:1".to_owned(),
             protocol: SecurityProtocol::Ssl,
             listener: "SSL".to_owned(),
         };
         let mut tls = ClientTls { authority: ca, certificate: ClientCertificate::Unneeded };
-        files.write(&reached, Some(&tls), None).unwrap();
+        files.write(&endpoints, Some(&tls), None).unwrap();
         assert_eq!(files.login(), None);
         let text = fs::read_to_string(&files.java).unwrap();
         fs::write(&files.java, format!("{text}linger.ms=5\n")).unwrap();
 
-        reached.bootstrap = "b:2".to_owned();
-        reached.protocol = SecurityProtocol::SaslSsl;
+        endpoints.bootstrap = "b:2".to_owned();
+        endpoints.protocol = SecurityProtocol::SaslSsl;
         let password = Secret::new("o\"p\\en s\u{e9}same");
         let login = ClientLogin { user: "anna".to_owned(), password };
-        files.write(&reached, Some(&tls), Some(&login)).unwrap();
+        files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
         assert_eq!(files.login(), Some(login.clone()));
         let text = fs::read_to_string(&files.java).unwrap();
         let pairs = properties::parse(&text).unwrap();
@@ -280,7 +281,7 @@ mod tests {
             ]
         );
         assert_eq!((&*pairs[0].1, &*pairs[1].1, &*pairs[4].1), ("b:2", "SASL_SSL", "5"));
-        files.write(&reached, Some(&tls), Some(&login)).unwrap();
+        files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
         assert_eq!(fs::read_to_string(&files.java).unwrap(), text);
         // A listener that asks for a certificate from now on.
         let client = folder.path().join("client.pem");
@@ -292,7 +293,7 @@ mod tests {
         assert!(!files.have_certificate());
         tls.certificate = ClientCertificate::Own(client);
         for _ in 0..2 {
-            files.write(&reached, Some(&tls), Some(&login)).unwrap();
+            files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
             let text = fs::read_to_string(&files.java).unwrap();
             let pairs = properties::parse(&text).unwrap();
             assert_eq!((pairs.len(), &*pairs[8].1), (10, "-----BEGIN PRIVATE KEY----- k"));

@@ -20,10 +20,10 @@ use tracing::{info, warn};
 
 use crate::running::RunningNode;
 
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AskedTopic {
+pub struct BootstrapTopic {
     pub name: TopicName,
     /// `None` is the broker's `num.partitions`.
     pub partitions: Option<i32>,
@@ -34,56 +34,59 @@ pub struct AskedTopic {
 
 #[derive(Debug, Error)]
 #[error("cannot create topic {topic}: {why}")]
-pub struct AskedTopicError {
+pub struct BootstrapTopicError {
     topic: String,
     why: String,
 }
 
 impl RunningNode {
     /// Creates the topics that do not exist. Those that need more brokers than are registered are created later.
-    pub async fn make_topics(&mut self, asked: Vec<AskedTopic>) -> Result<(), AskedTopicError> {
+    pub async fn create_topics(&mut self, requested: Vec<BootstrapTopic>) -> Result<(), BootstrapTopicError> {
         let Some(broker) = self.broker_mut() else { return Ok(()) };
         let core = broker.core();
-        let (waiting, refused) = make(core, asked).await;
-        if let Some(error) = refused.into_iter().next() {
+        let (waiting, rejected) = create(core, requested).await;
+        if let Some(error) = rejected.into_iter().next() {
             return Err(error);
         }
         for topic in &waiting {
             info!("topic {} waits until there are {} brokers", topic.name, brokers_needed(core, topic));
         }
         if !waiting.is_empty() {
-            broker.spawn(make_later(Arc::clone(core), waiting));
+            broker.spawn(create_later(Arc::clone(core), waiting));
         }
         Ok(())
     }
 }
 
 /// Returns the topics that wait for brokers, and the errors of those that were rejected.
-async fn make(core: &Core, asked: Vec<AskedTopic>) -> (Vec<AskedTopic>, Vec<AskedTopicError>) {
-    let (mut waiting, mut refused) = (Vec::new(), Vec::new());
-    if asked.is_empty() {
-        return (waiting, refused);
+async fn create(
+    core: &Core,
+    requested: Vec<BootstrapTopic>,
+) -> (Vec<BootstrapTopic>, Vec<BootstrapTopicError>) {
+    let (mut waiting, mut rejected) = (Vec::new(), Vec::new());
+    if requested.is_empty() {
+        return (waiting, rejected);
     }
-    let topics = asked.iter().map(creatable).collect();
+    let topics = requested.iter().map(creatable).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
-    let answer = core.controller.create_topics(request).await;
-    core.partitions_made().await;
-    for topic in asked {
-        let result = answer.topics.iter().find(|result| *result.name == *topic.name.as_str());
-        match result.map(|result| is_there(core, &topic, result)) {
+    let response = core.controller.create_topics(request).await;
+    core.metadata_applied().await;
+    for topic in requested {
+        let result = response.topics.iter().find(|result| *result.name == *topic.name.as_str());
+        match result.map(|result| exists(core, &topic, result)) {
             None | Some(Ok(true)) => {}
             Some(Ok(false)) => waiting.push(topic),
-            Some(Err(error)) => refused.push(error),
+            Some(Err(error)) => rejected.push(error),
         }
     }
-    (waiting, refused)
+    (waiting, rejected)
 }
 
 /// Creates each topic as soon as there are enough brokers.
-async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
+async fn create_later(core: Arc<Core>, mut waiting: Vec<BootstrapTopic>) {
     let mut changes = core.controller.changes();
     while !waiting.is_empty() {
-        let has_enough = |topic: &AskedTopic, image: &Image| {
+        let has_enough = |topic: &BootstrapTopic, image: &Image| {
             usize::try_from(brokers_needed(&core, topic)).is_ok_and(|needed| needed <= image.brokers().len())
         };
         let enough = changes.wait_for(|image| waiting.iter().any(|topic| has_enough(topic, image))).await;
@@ -93,24 +96,28 @@ async fn make_later(core: Arc<Core>, mut waiting: Vec<AskedTopic>) {
         };
         let (now, later) = waiting.into_iter().partition(|topic| has_enough(topic, &image));
         waiting = later;
-        let (again, refused) = make(&core, now).await;
-        for error in refused {
+        let (again, rejected) = create(&core, now).await;
+        for error in rejected {
             warn!("{error}");
         }
         if !again.is_empty() {
             // One of the brokers is shutting down.
             waiting.extend(again);
-            core.clock.wait(RETRY_PAUSE).await;
+            core.clock.wait(RETRY_BACKOFF).await;
         }
     }
 }
 
-fn brokers_needed(core: &Core, topic: &AskedTopic) -> i16 {
+fn brokers_needed(core: &Core, topic: &BootstrapTopic) -> i16 {
     topic.replicas.unwrap_or_else(|| core.config().default_replication_factor)
 }
 
 /// Whether the topic exists now. `false` if there are too few brokers and more may join.
-fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> Result<bool, AskedTopicError> {
+fn exists(
+    core: &Core,
+    topic: &BootstrapTopic,
+    result: &CreatableTopicResult,
+) -> Result<bool, BootstrapTopicError> {
     let name = &topic.name;
     match ErrorCode::from_wire(result.error_code) {
         ErrorCode::None => info!(
@@ -120,11 +127,11 @@ fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> R
         ),
         ErrorCode::TopicAlreadyExists => {
             let has = core.image().topic(name.as_str()).map(|known| known.partitions.len());
-            if let (Some(has), Some(asked)) = (has, topic.partitions)
-                && usize::try_from(asked) != Ok(has)
+            if let (Some(has), Some(requested)) = (has, topic.partitions)
+                && usize::try_from(requested) != Ok(has)
             {
                 warn!(
-                    "topic {name} already exists and keeps its {}, not {asked}; 'klamm topics alter' adds partitions",
+                    "topic {name} already exists and keeps its {}, not {requested}; 'klamm topics alter' adds partitions",
                     plural(has, "partition")
                 );
             }
@@ -133,13 +140,13 @@ fn is_there(core: &Core, topic: &AskedTopic, result: &CreatableTopicResult) -> R
         code => {
             let why =
                 result.error_message.as_ref().map_or_else(|| code.message().to_owned(), ToString::to_string);
-            return Err(AskedTopicError { topic: name.to_string(), why });
+            return Err(BootstrapTopicError { topic: name.to_string(), why });
         }
     }
     Ok(true)
 }
 
-fn creatable(topic: &AskedTopic) -> CreatableTopic {
+fn creatable(topic: &BootstrapTopic) -> CreatableTopic {
     let setting = |(name, value): (&String, &String)| CreatableTopicConfig {
         name: name.as_str().into(),
         value: Some(Str::from(value.as_str())),

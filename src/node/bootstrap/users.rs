@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use klamm_config::NODES;
+use klamm_config::NODE_USER;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
@@ -18,24 +18,24 @@ use klamm_types::random;
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::client_files::{ClientFiles, ClientFilesError, ClientLogin, ClientTls, Reached};
+use super::client_files::{ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls};
 use crate::running::RunningNode;
 
 #[derive(Debug, Clone)]
-pub struct AskedUser {
+pub struct BootstrapUser {
     pub name: String,
     pub password: Option<Secret>,
 }
 
 #[derive(Debug)]
-pub struct OwnUsers {
-    users: Vec<OwnUser>,
+pub struct BootstrapUsers {
+    users: Vec<ResolvedUser>,
     /// The inter-broker password. It is not stored in the metadata: each node derives it.
-    password_of_nodes: Secret,
+    inter_broker_password: Secret,
 }
 
 #[derive(Debug)]
-struct OwnUser {
+struct ResolvedUser {
     login: ClientLogin,
     /// The password was given explicitly, so it replaces the stored credential.
     is_given: bool,
@@ -46,38 +46,38 @@ struct OwnUser {
 
 #[derive(Debug, Error)]
 #[error("cannot create user {user}: {why}")]
-pub struct OwnUsersError {
+pub struct BootstrapUserError {
     user: String,
     why: String,
 }
 
-impl OwnUsers {
+impl BootstrapUsers {
     /// The users' files are in `folder`. `secret` is shared by the nodes of a cluster; a standalone node needs none.
     #[must_use]
-    pub fn new(asked: Vec<AskedUser>, folder: &Path, secret: Option<Secret>) -> Self {
+    pub fn new(requested: Vec<BootstrapUser>, folder: &Path, secret: Option<Secret>) -> Self {
         let secret = secret
             .unwrap_or_else(|| Secret::new(random::bytes::<32>().map(|byte| format!("{byte:02x}")).concat()));
-        let known: Vec<ClientLogin> = (asked.iter())
+        let known: Vec<ClientLogin> = (requested.iter())
             .flat_map(|user| [ClientFiles::of(folder, None), ClientFiles::of(folder, Some(&user.name))])
             .filter_map(|files| files.login())
             .collect();
-        let users = asked.into_iter().enumerate().map(|(place, AskedUser { name, password })| {
+        let users = requested.into_iter().enumerate().map(|(place, BootstrapUser { name, password })| {
             let is_given = password.is_some();
             let in_file = || Some(known.iter().find(|login| login.user == name)?.password.clone());
-            let password = password.or_else(in_file).unwrap_or_else(|| drawn(&secret, &name));
+            let password = password.or_else(in_file).unwrap_or_else(|| derive_password(&secret, &name));
             let files = ClientFiles::of(folder, (place > 0).then_some(name.as_str()));
-            OwnUser { login: ClientLogin { user: name, password }, is_given, is_outdated: false, files }
+            ResolvedUser { login: ClientLogin { user: name, password }, is_given, is_outdated: false, files }
         });
-        Self { users: users.collect(), password_of_nodes: drawn(&secret, NODES) }
+        Self { users: users.collect(), inter_broker_password: derive_password(&secret, NODE_USER) }
     }
 
     #[must_use]
-    pub fn password_of_nodes(&self) -> &Secret {
-        &self.password_of_nodes
+    pub fn inter_broker_password(&self) -> &Secret {
+        &self.inter_broker_password
     }
 
     /// Creates or updates the users' SCRAM credentials.
-    pub async fn add_to(&mut self, node: &RunningNode) -> Result<(), OwnUsersError> {
+    pub async fn add_to(&mut self, node: &RunningNode) -> Result<(), BootstrapUserError> {
         let Some(core) = node.broker().map(RunningBroker::core) else { return Ok(()) };
         let mut has_changed = false;
         for user in &mut self.users {
@@ -108,38 +108,38 @@ impl OwnUsers {
             }
             for hash in Hash::ALL {
                 let request = upsertion(&user.login, hash);
-                let answer = core.controller.alter_user_scram_credentials(request).await;
-                let refused = answer.results.into_iter().find(|result| result.error_code != 0);
-                if let Some(refused) = refused {
-                    let code = ErrorCode::from_wire(refused.error_code);
+                let response = core.controller.alter_user_scram_credentials(request).await;
+                let rejected = response.results.into_iter().find(|result| result.error_code != 0);
+                if let Some(rejected) = rejected {
+                    let code = ErrorCode::from_wire(rejected.error_code);
                     let why =
-                        refused.error_message.map_or_else(|| code.message().to_owned(), |it| it.to_string());
-                    return Err(OwnUsersError { user: name.clone(), why });
+                        rejected.error_message.map_or_else(|| code.message().to_owned(), |it| it.to_string());
+                    return Err(BootstrapUserError { user: name.clone(), why });
                 }
             }
             has_changed = true;
             info!("SCRAM credentials stored for user {name}");
         }
         if has_changed {
-            core.partitions_made().await;
+            core.metadata_applied().await;
         }
         Ok(())
     }
 
     /// Writes the files of all users, and returns those of the first user whose password is valid.
-    pub fn tell_clients(
+    pub fn write_client_files(
         &self,
-        reached: &Reached,
+        endpoints: &ClientEndpoints,
         tls: Option<&ClientTls>,
     ) -> Result<Option<ClientFiles>, ClientFilesError> {
-        for OwnUser { login, files, .. } in &self.users {
-            files.write(reached, tls, Some(login))?;
+        for ResolvedUser { login, files, .. } in &self.users {
+            files.write(endpoints, tls, Some(login))?;
         }
         Ok(self.users.iter().find(|user| !user.is_outdated).map(|user| user.files.clone()))
     }
 }
 
-fn drawn(secret: &Secret, user: &str) -> Secret {
+fn derive_password(secret: &Secret, user: &str) -> Secret {
     secret.password_for(&format!("user {user}"))
 }
 

@@ -18,7 +18,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::watch;
 
 use super::error::EmbeddedError;
-use super::holder::Holder;
+use super::holder::LockHolder;
 use super::preflight::unwritable_partition;
 use crate::error::StartError;
 use crate::running::RunningNode;
@@ -26,12 +26,12 @@ use crate::start::NodeOptions;
 
 /// A broker in this process. Dropping it shuts it down cleanly.
 pub(super) struct Broker {
-    orders: UnboundedSender<Order>,
+    controls: UnboundedSender<Control>,
     state: watch::Receiver<State>,
     thread: Option<JoinHandle<()>>,
 }
 
-enum Order {
+enum Control {
     Attach(StdUnixStream),
     /// Do the housekeeping, then stop.
     Finish,
@@ -44,19 +44,19 @@ enum State {
     /// With its address, if it listens.
     Serving(String),
     /// It does not hold the lock any longer.
-    Ended(Result<Ending, Arc<EmbeddedError>>),
+    Ended(Result<StopReason, Arc<EmbeddedError>>),
 }
 
 /// Why a broker has stopped without an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum StopReason {
     /// The housekeeping is done, and everything is on disk.
     Finished,
     /// Another process has the directory, or is about to.
     Replaced,
 }
 
-type Started = Result<Option<(RunningNode, Holder)>, EmbeddedError>;
+type Started = Result<Option<(RunningNode, LockHolder)>, EmbeddedError>;
 
 impl Broker {
     /// Starts a broker without a listener in the background, unless another process gets the lock first.
@@ -66,9 +66,9 @@ impl Broker {
         }
         let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
         Self::spawn(async move || {
-            Holder::try_start(NodeOptions { listens: false, ..options })
+            LockHolder::try_start(NodeOptions { listens: false, ..options })
                 .await
-                .or_else(|error| refused(&dir, error))
+                .or_else(|error| start_failed(&dir, error))
         })
     }
 
@@ -76,25 +76,25 @@ impl Broker {
     pub(super) fn listening(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let config = config(dir, Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() })?;
         Self::spawn(async move || {
-            Holder::take_over(|| NodeOptions::new(config.clone()), timeout).await.map(Some)
+            LockHolder::take_over(|| NodeOptions::new(config.clone()), timeout).await.map(Some)
         })
     }
 
     fn spawn(start: impl AsyncFnOnce() -> Started + Send + 'static) -> Result<Self, EmbeddedError> {
-        let ((orders, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
+        let ((controls, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
         let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
             let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
-            let ending = runtime.map_err(EmbeddedError::from).and_then(|runtime| {
+            let reason = runtime.map_err(EmbeddedError::from).and_then(|runtime| {
                 runtime.block_on(async {
-                    let Some((node, holder)) = start().await? else { return Ok(Ending::Replaced) };
+                    let Some((node, holder)) = start().await? else { return Ok(StopReason::Replaced) };
                     let address = node.ready().listeners.first().map(ToString::to_string);
                     states.send_replace(State::Serving(address.unwrap_or_default()));
                     serve(node, holder, received).await
                 })
             });
-            states.send_replace(State::Ended(ending.map_err(Arc::new)));
+            states.send_replace(State::Ended(reason.map_err(Arc::new)));
         })?;
-        Ok(Self { orders, state, thread: Some(thread) })
+        Ok(Self { controls, state, thread: Some(thread) })
     }
 
     /// Waits until it listens.
@@ -109,24 +109,24 @@ impl Broker {
     pub(super) async fn connect(&mut self) -> Result<Option<UnixStream>, EmbeddedError> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
         let (ours, theirs) = UnixStream::pair()?;
-        match self.orders.send(Order::Attach(theirs.into_std()?)) {
+        match self.controls.send(Control::Attach(theirs.into_std()?)) {
             Ok(()) => Ok(Some(ours)),
             Err(_) => self.ended().await.map(|_| None),
         }
     }
 
     /// Runs the housekeeping and stops the broker. Fails if it did not start, or did not leave the directory clean.
-    pub(super) async fn finish(&mut self) -> Result<Ending, EmbeddedError> {
+    pub(super) async fn finish(&mut self) -> Result<StopReason, EmbeddedError> {
         // A broker that receives no more messages is already stopping.
-        let _ = self.orders.send(Order::Finish);
+        let _ = self.controls.send(Control::Finish);
         self.ended().await
     }
 
-    async fn ended(&mut self) -> Result<Ending, EmbeddedError> {
-        let State::Ended(Ok(ending)) = self.wait_for(|state| matches!(state, State::Ended(_))).await? else {
+    async fn ended(&mut self) -> Result<StopReason, EmbeddedError> {
+        let State::Ended(Ok(reason)) = self.wait_for(|state| matches!(state, State::Ended(_))).await? else {
             unreachable!("a failure is an error, and no other state is waited for")
         };
-        Ok(ending)
+        Ok(reason)
     }
 
     async fn wait_for(&mut self, wanted: impl FnMut(&State) -> bool) -> Result<State, EmbeddedError> {
@@ -140,7 +140,7 @@ impl Broker {
 
 impl Drop for Broker {
     fn drop(&mut self) {
-        let _ = self.orders.send(Order::Stop);
+        let _ = self.controls.send(Control::Stop);
         // Recovery may take long, and loses nothing if the process exits in the middle of it.
         let is_starting = matches!(*self.state.borrow(), State::Starting);
         if let Some(thread) = self.thread.take().filter(|_| !is_starting) {
@@ -153,33 +153,33 @@ impl Drop for Broker {
 /// Serves this command and the others until there is a reason to stop, and stops.
 async fn serve(
     mut node: RunningNode,
-    mut holder: Holder,
-    mut orders: UnboundedReceiver<Order>,
-) -> Result<Ending, EmbeddedError> {
+    mut holder: LockHolder,
+    mut controls: UnboundedReceiver<Control>,
+) -> Result<StopReason, EmbeddedError> {
     let mut housekeeping: Work<()> = Box::pin(pending());
-    let ending = loop {
+    let reason = loop {
         tokio::select! {
-            order = orders.recv() => match order {
-                Some(Order::Attach(stream)) => node.attach_command(UnixStream::from_std(stream)?, geteuid().as_raw()),
-                Some(Order::Finish) => housekeeping = node.maintain(),
-                Some(Order::Stop) | None => break Ending::Replaced,
+            control = controls.recv() => match control {
+                Some(Control::Attach(stream)) => node.attach_command(UnixStream::from_std(stream)?, geteuid().as_raw()),
+                Some(Control::Finish) => housekeeping = node.maintain(),
+                Some(Control::Stop) | None => break StopReason::Replaced,
             },
             request = holder.next() => holder.handle(request, &mut node),
-            _ = &mut housekeeping => break Ending::Finished,
+            _ = &mut housekeeping => break StopReason::Finished,
             // The shutdown reports the failure.
-            () = node.failed() => break Ending::Replaced,
+            () = node.failed() => break StopReason::Replaced,
         }
-        if holder.is_asked_to_release() {
-            break Ending::Replaced;
+        if holder.is_release_requested() {
+            break StopReason::Replaced;
         }
     };
-    drop(orders);
+    drop(controls);
     node.shutdown().await?;
-    Ok(ending)
+    Ok(reason)
 }
 
 /// Classifies a failed start.
-fn refused(dir: &Path, error: StartError) -> Started {
+fn start_failed(dir: &Path, error: StartError) -> Started {
     // What was read before locking may have been another command's work in progress.
     if LockFile::open(dir).is_ok_and(|lock| lock.state() != LockState::Free) {
         return Ok(None);

@@ -18,22 +18,22 @@ use tokio::task::JoinHandle;
 use tracing::{debug, warn};
 
 use super::error::EmbeddedError;
-use super::holder_client::HolderClient;
+use super::holder_client::LockHolderClient;
 use super::socket::{Request, Role, SocketDirectory, write_line};
 use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
 
 /// How long a connection may take to send its request.
-const REQUEST_WAIT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The backoff when the process has no file descriptor left for a connection.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(200);
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 /// How often a command may get the lock first, having found it free just before it was reserved.
 const TAKEOVER_RETRIES: u32 = 50;
 
 /// Receives the requests of other commands. Those still pending when it is dropped are retried with the next lock
 /// holder.
-pub struct Holder {
+pub struct LockHolder {
     role: Role,
     requests: UnboundedReceiver<Incoming>,
     /// The connections of processes that wait for the lock.
@@ -47,7 +47,7 @@ pub struct Incoming {
     uid: u32,
 }
 
-impl Holder {
+impl LockHolder {
     /// Starts the broker of a command; `None` if another process got the lock first.
     pub(super) async fn try_start(options: NodeOptions) -> Result<Option<(RunningNode, Self)>, StartError> {
         match Self::start(options, Role::Command).await {
@@ -69,7 +69,7 @@ impl Holder {
             let mut reservations = Vec::new();
             for dir in log_dirs.iter().chain([metadata_log_dir]) {
                 reservations.push(Reservation::make(dir));
-                HolderClient::new(dir, timeout).ask(Request::Release).await?;
+                LockHolderClient::new(dir, timeout).request(Request::Release).await?;
             }
             let role = role_of(&options.config);
             match Self::start(options, role).await {
@@ -126,7 +126,7 @@ impl Holder {
     }
 
     /// Whether `serve` waits for the lock.
-    pub(super) fn is_asked_to_release(&self) -> bool {
+    pub(super) fn is_release_requested(&self) -> bool {
         !self.releases.is_empty()
     }
 }
@@ -176,7 +176,7 @@ impl Acceptor {
         let clock = SystemClock::new();
         loop {
             let Ok((stream, _)) = listener.accept().await else {
-                clock.wait(ACCEPT_PAUSE).await;
+                clock.wait(ACCEPT_BACKOFF).await;
                 continue;
             };
             let (acceptor, directory, clock) = (self.clone(), Arc::clone(&directory), Arc::clone(&clock));
@@ -184,14 +184,14 @@ impl Acceptor {
                 // A command retries if its connection is closed.
                 tokio::select! {
                     biased;
-                    _ = acceptor.greet(stream, &directory) => {}
-                    () = clock.wait(REQUEST_WAIT) => {}
+                    _ = acceptor.handshake(stream, &directory) => {}
+                    () = clock.wait(REQUEST_TIMEOUT) => {}
                 }
             });
         }
     }
 
-    async fn greet(&self, mut stream: UnixStream, directory: &SocketDirectory) -> io::Result<()> {
+    async fn handshake(&self, mut stream: UnixStream, directory: &SocketDirectory) -> io::Result<()> {
         let uid = stream.peer_cred()?.uid();
         let request = match directory.receive(&stream).await? {
             Ok(request) => request,

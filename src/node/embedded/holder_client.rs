@@ -22,46 +22,46 @@ use super::socket::{Request, Role, SocketDirectory, read_line};
 use crate::start::endpoint_address;
 
 /// The poll interval while the lock holder is unreachable.
-const STEP: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The shortest timeout: even a healthy lock holder needs some time.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const PING_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) struct HolderClient {
-    finder: Finder,
+pub(super) struct LockHolderClient {
+    locator: Locator,
     /// Why the last ping failed.
     failure: watch::Sender<Option<Arc<EmbeddedError>>>,
     pinging: OnceLock<JoinHandle<()>>,
 }
 
-impl HolderClient {
+impl LockHolderClient {
     pub(super) fn new(dir: &Path, timeout: Duration) -> Self {
-        let finder =
-            Finder { dir: dir.to_owned(), timeout: timeout.max(TIMEOUT_MIN), clock: SystemClock::new() };
-        Self { finder, failure: watch::Sender::new(None), pinging: OnceLock::new() }
+        let locator =
+            Locator { dir: dir.to_owned(), timeout: timeout.max(TIMEOUT_MIN), clock: SystemClock::new() };
+        Self { locator, failure: watch::Sender::new(None), pinging: OnceLock::new() }
     }
 
     /// Returns the connection on which the lock holder granted `request`; `None` if nobody holds the lock.
-    pub(super) async fn ask(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
+    pub(super) async fn request(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
             if let Some(failure) = &*self.failure.borrow() {
                 return Err(EmbeddedError::Shared(Arc::clone(failure)));
             }
-            let Some(mut stream) = self.finder.find(request).await? else { return Ok(None) };
-            self.pinging.get_or_init(|| task::spawn(ping(self.finder.clone(), self.failure.clone())));
-            let answer = tokio::select! {
+            let Some(mut stream) = self.locator.find(request).await? else { return Ok(None) };
+            self.pinging.get_or_init(|| task::spawn(ping(self.locator.clone(), self.failure.clone())));
+            let response = tokio::select! {
                 biased;
-                answer = read_line(&mut stream) => answer,
+                response = read_line(&mut stream) => response,
                 () = self.unresponsive() => continue,
             };
-            match answer.as_deref() {
+            match response.as_deref() {
                 Ok("ok") => return Ok(Some(stream)),
-                Ok(_) if request == Request::Release => return Err(self.finder.in_use(request, None)),
+                Ok(_) if request == Request::Release => return Err(self.locator.in_use(request, None)),
                 Ok(line) => {
                     let why = line.trim_start_matches("failed ").to_owned();
-                    return Err(EmbeddedError::RequestFailed { dir: self.finder.dir.clone(), why });
+                    return Err(EmbeddedError::RequestFailed { dir: self.locator.dir.clone(), why });
                 }
-                Err(_) => self.finder.clock.wait(STEP / 4).await,
+                Err(_) => self.locator.clock.wait(POLL_INTERVAL / 4).await,
             }
         }
     }
@@ -73,29 +73,29 @@ impl HolderClient {
     }
 }
 
-impl Drop for HolderClient {
+impl Drop for LockHolderClient {
     fn drop(&mut self) {
         self.pinging.get().inspect(|pinging| pinging.abort());
     }
 }
 
-async fn ping(finder: Finder, failure: watch::Sender<Option<Arc<EmbeddedError>>>) {
+async fn ping(locator: Locator, failure: watch::Sender<Option<Arc<EmbeddedError>>>) {
     loop {
-        finder.clock.wait(PING_INTERVAL).await;
-        let found = finder.find(Request::Ping).await;
+        locator.clock.wait(PING_INTERVAL).await;
+        let found = locator.find(Request::Ping).await;
         failure.send_replace(found.err().map(Arc::new));
     }
 }
 
 /// Finds the process that holds a directory's lock.
 #[derive(Clone)]
-struct Finder {
+struct Locator {
     dir: PathBuf,
     timeout: Duration,
     clock: Arc<SystemClock>,
 }
 
-impl Finder {
+impl Locator {
     /// Returns a connection on which the lock holder has accepted `request` and sent its first response; `None` if
     /// nobody holds the lock.
     async fn find(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
@@ -107,7 +107,7 @@ impl Finder {
         }
         match LockFile::open(&self.dir) {
             Ok(lock) if lock.state() != LockState::Free => {
-                Err(self.silent(request, lock.holder_pid().or(pid)))
+                Err(self.unresponsive_error(request, lock.holder_pid().or(pid)))
             }
             // The process that reserved the directory has had enough time.
             _ => Ok(None),
@@ -137,16 +137,16 @@ impl Finder {
                 LockState::Foreign => return Err(self.in_use(request, None)),
                 // While a lock holder starts or stops, there is briefly no socket, or no response.
                 LockState::Klamm => {
-                    if let Ok(greeted) = self.greet(request, &lock, pid).await {
-                        return greeted.map(Some);
+                    if let Ok(handshake_result) = self.handshake(request, &lock, pid).await {
+                        return handshake_result.map(Some);
                     }
                 }
             }
-            self.clock.wait(STEP).await;
+            self.clock.wait(POLL_INTERVAL).await;
         }
     }
 
-    async fn greet(
+    async fn handshake(
         &self,
         request: Request,
         lock: &LockFile,
@@ -177,7 +177,7 @@ impl Finder {
         EmbeddedError::InUse { dir: self.dir.clone(), pid, remedy }
     }
 
-    fn silent(&self, request: Request, pid: Option<i32>) -> EmbeddedError {
+    fn unresponsive_error(&self, request: Request, pid: Option<i32>) -> EmbeddedError {
         let address = (request != Request::Release).then(|| self.address(None));
         EmbeddedError::Unresponsive { dir: self.dir.clone(), pid, timeout: self.timeout, address }
     }

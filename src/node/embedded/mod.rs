@@ -17,10 +17,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use broker::{Broker, Ending};
+use broker::{Broker, StopReason};
 pub use error::EmbeddedError;
-pub use holder::Holder;
-use holder_client::HolderClient;
+pub use holder::LockHolder;
+use holder_client::LockHolderClient;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_storage::disk::DiskSpace;
 use klamm_storage::reader::DirectoryReader;
@@ -31,25 +31,25 @@ use socket::Request;
 use tokio::sync::Mutex;
 
 /// The broker of a log directory, in this process or in another.
-pub struct Embedded {
-    access: Arc<Access>,
+pub struct EmbeddedBroker {
+    connector: Arc<Connector>,
 }
 
-struct Access {
+struct Connector {
     dir: PathBuf,
     /// The broker in this process, while there is one.
     own: Mutex<Option<Broker>>,
-    other: HolderClient,
+    other: LockHolderClient,
     /// A task that outlives the command must not start a broker that nobody stops.
     is_stopped: AtomicBool,
 }
 
-impl Embedded {
+impl EmbeddedBroker {
     /// Connects to the process that holds `dir`, or starts a broker on it; a new directory is formatted. Fails if the
     /// lock holder does not respond for `timeout`.
     pub async fn start(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let embedded = Self::new(dir, timeout, None);
-        embedded.access.connect(Broker::start).await?;
+        embedded.connector.connect(Broker::start).await?;
         Ok(embedded)
     }
 
@@ -62,28 +62,30 @@ impl Embedded {
     }
 
     fn new(dir: &Path, timeout: Duration, own: Option<Broker>) -> Self {
-        let (other, is_stopped) = (HolderClient::new(dir, timeout), AtomicBool::new(false));
-        Self { access: Arc::new(Access { dir: dir.to_owned(), own: Mutex::new(own), other, is_stopped }) }
+        let (other, is_stopped) = (LockHolderClient::new(dir, timeout), AtomicBool::new(false));
+        Self {
+            connector: Arc::new(Connector { dir: dir.to_owned(), own: Mutex::new(own), other, is_stopped }),
+        }
     }
 
     /// How clients in this process reach it.
     #[must_use]
     pub fn bootstrap(&self) -> Bootstrap {
-        Bootstrap::Dial(Arc::<Access>::clone(&self.access))
+        Bootstrap::Dial(Arc::<Connector>::clone(&self.connector))
     }
 
     /// Runs the housekeeping, and stops the broker if it runs in this process. Everything is on disk when this returns.
     pub async fn stop(self) -> Result<(), EmbeddedError> {
-        let Access { dir, own, other, is_stopped } = &*self.access;
+        let Connector { dir, own, other, is_stopped } = &*self.connector;
         is_stopped.store(true, Ordering::Relaxed);
         let mut own = own.lock().await;
         loop {
             if let Some(mut broker) = own.take()
-                && broker.finish().await? == Ending::Finished
+                && broker.finish().await? == StopReason::Finished
             {
                 return Ok(());
             }
-            if other.ask(Request::Sync).await?.is_some() {
+            if other.request(Request::Sync).await?.is_some() {
                 return Ok(());
             }
             // A holder that was killed has left acknowledged records in the page cache.
@@ -92,17 +94,17 @@ impl Embedded {
     }
 }
 
-impl Drop for Embedded {
+impl Drop for EmbeddedBroker {
     /// A command that is interrupted still leaves the directory clean.
     fn drop(&mut self) {
-        self.access.is_stopped.store(true, Ordering::Relaxed);
-        if let Ok(mut own) = self.access.own.try_lock() {
+        self.connector.is_stopped.store(true, Ordering::Relaxed);
+        if let Ok(mut own) = self.connector.own.try_lock() {
             *own = None;
         }
     }
 }
 
-impl Access {
+impl Connector {
     /// Connects to the broker in whichever process it runs; calls `start` if there is none.
     async fn connect(
         &self,
@@ -119,7 +121,7 @@ impl Access {
                 return Ok(stream.into());
             }
             *own = None;
-            if let Some(stream) = self.other.ask(Request::Connect).await? {
+            if let Some(stream) = self.other.request(Request::Connect).await? {
                 return Ok(Dialed { stream, unresponsive: self.other.unresponsive() });
             }
             *own = Some(start(&self.dir)?);
@@ -127,7 +129,7 @@ impl Access {
     }
 }
 
-impl Dial for Access {
+impl Dial for Connector {
     fn dial(&self) -> Boxed<'_, io::Result<Dialed>> {
         Box::pin(async { self.connect(take_over).await.map_err(io::Error::other) })
     }
@@ -152,7 +154,7 @@ impl Dial for Access {
 /// lack the acknowledged records.
 fn take_over(dir: &Path) -> Result<Broker, EmbeddedError> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
-    if reader.meta_properties()?.is_none() && reader.folders()?.is_empty() {
+    if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         return Err(EmbeddedError::NotLogDirectory(dir.to_owned()));
     }
     Broker::start(dir)

@@ -4,7 +4,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use klamm_storage::checkpoint::PARTITION_METADATA_FILE;
-use klamm_storage::reader::PartitionFolder;
+use klamm_storage::reader::PartitionDir;
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, eaccess, geteuid};
 use thiserror::Error;
@@ -29,7 +29,7 @@ pub fn unwritable_partition(dir: &Path) -> Option<UnwritablePartition> {
     let is_denied = |path: &Path| eaccess(path, AccessFlags::W_OK | AccessFlags::X_OK) == Err(Errno::EACCES);
     let mut entries = dir.read_dir().ok().filter(|_| !is_denied(dir))?.flatten().map(|entry| entry.path());
     let is_partition = |path: &Path| path.join(PARTITION_METADATA_FILE).try_exists().unwrap_or(true);
-    let partition = entries
-        .find(|path| PartitionFolder::parse(path).is_some() && is_denied(path) && is_partition(path))?;
+    let partition =
+        entries.find(|path| PartitionDir::parse(path).is_some() && is_denied(path) && is_partition(path))?;
     Some(UnwritablePartition { dir: dir.to_owned(), owner: partition.metadata().ok()?.uid(), partition })
 }

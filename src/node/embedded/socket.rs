@@ -101,16 +101,16 @@ impl fmt::Display for Role {
 #[derive(Debug)]
 pub(super) struct SocketDirectory {
     path: PathBuf,
-    folder: File,
+    directory_file: File,
     identity: String,
     lock: Metadata,
 }
 
 impl SocketDirectory {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let folder = File::open(path.join("."))?;
-        let (identity, lock) = (identity(&folder.metadata()?), fs::metadata(path.join(LOCK_FILE))?);
-        Ok(Self { path: path.to_owned(), folder, identity, lock })
+        let directory_file = File::open(path.join("."))?;
+        let (identity, lock) = (identity(&directory_file.metadata()?), fs::metadata(path.join(LOCK_FILE))?);
+        Ok(Self { path: path.to_owned(), directory_file, identity, lock })
     }
 
     /// A path of the socket that is short enough to be its address.
@@ -118,7 +118,7 @@ impl SocketDirectory {
         let direct = self.path.join(SOCKET_FILE);
         match direct.as_os_str().len() <= PATH_BYTES_MAX {
             true => direct,
-            false => format!("/proc/self/fd/{}/{SOCKET_FILE}", self.folder.as_raw_fd()).into(),
+            false => format!("/proc/self/fd/{}/{SOCKET_FILE}", self.directory_file.as_raw_fd()).into(),
         }
     }
 
@@ -132,13 +132,13 @@ impl SocketDirectory {
         // If these fail, only this process's user can connect.
         let _ = lchown(&address, geteuid().is_root().then_some(self.lock.uid()), Some(self.lock.gid()));
         let mode = Mode::from_bits_truncate(self.lock.mode() & 0o666);
-        let _ = fchmodat(&self.folder, SOCKET_FILE, mode, FchmodatFlags::NoFollowSymlink);
+        let _ = fchmodat(&self.directory_file, SOCKET_FILE, mode, FchmodatFlags::NoFollowSymlink);
         Ok(listener)
     }
 
     pub(super) fn remove_socket(&self) {
         // A leftover socket is as harmless as after a kill.
-        let _ = unlinkat(&self.folder, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
+        let _ = unlinkat(&self.directory_file, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
     }
 
     /// Connects to the socket. A link in its place is not followed: it could lead root to any other socket.
@@ -154,10 +154,11 @@ impl SocketDirectory {
     pub(super) fn trusts(&self, uid: u32) -> bool {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
         const STICKY: u32 = 0o1000;
-        let Ok(folder) = self.folder.metadata() else { return false };
+        let Ok(directory_file) = self.directory_file.metadata() else { return false };
         // A user who could create the socket there could also replace every file.
-        let is_shared = folder.mode() & WRITABLE_BY_OTHERS != 0 && folder.mode() & STICKY == 0;
-        is_shared || [0, geteuid().as_raw(), folder.uid(), self.lock.uid()].contains(&uid)
+        let is_shared =
+            directory_file.mode() & WRITABLE_BY_OTHERS != 0 && directory_file.mode() & STICKY == 0;
+        is_shared || [0, geteuid().as_raw(), directory_file.uid(), self.lock.uid()].contains(&uid)
     }
 
     /// Sends a request with the proof that this process may write the directory.
@@ -213,12 +214,12 @@ impl SocketDirectory {
     }
 
     fn is_writable_lock(&self, file: &File) -> bool {
-        let access =
+        let connector =
             fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
         // Looked up by name again: it may have been removed and recreated.
-        let (lock, shown) = (fstatat(&self.folder, LOCK_FILE, AtFlags::empty()), fstat(file));
+        let (lock, shown) = (fstatat(&self.directory_file, LOCK_FILE, AtFlags::empty()), fstat(file));
         let is_lock = matches!((lock, shown), (Ok(lock), Ok(shown)) if (lock.st_dev, lock.st_ino) == (shown.st_dev, shown.st_ino));
-        is_lock && access == Ok(OFlag::O_RDWR)
+        is_lock && connector == Ok(OFlag::O_RDWR)
     }
 }
 

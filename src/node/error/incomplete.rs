@@ -25,15 +25,15 @@ pub enum Incomplete {
         used = used.display()
     )]
     NoMetadata { folder: PathBuf, used: PathBuf },
-    /// The metadata log has lost records that were synced; `witnesses` are the files that show it.
+    /// The metadata log has lost records that were synced; `evidence` are the files that show it.
     #[error(
         "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
         or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
         configurations and ACLs, remove {}",
         folder.display(),
-        paths(witnesses)
+        paths(evidence)
     )]
-    MetadataCut { folder: PathBuf, end: Offset, reached: Offset, witnesses: Vec<PathBuf> },
+    MetadataTruncated { folder: PathBuf, end: Offset, reached: Offset, evidence: Vec<PathBuf> },
     /// Partition directories have records, but the metadata neither has nor has deleted their partitions.
     #[error(
         "there are records in {}, but the metadata log in {} has no such partition: it is truncated, is older than \
@@ -92,7 +92,7 @@ pub enum Incomplete {
         paths(folders),
         paths(checkpoints)
     )]
-    Vanished { folders: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
+    PartitionsLost { folders: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
 }
 
 fn paths(paths: &[PathBuf]) -> String {

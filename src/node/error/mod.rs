@@ -8,7 +8,7 @@ use klamm_controller::ControllerError;
 use klamm_net::listener::BindError;
 use klamm_protocol::ErrorCode;
 use klamm_server::connection_limits::InvalidOverride;
-use klamm_server::{BrokerError, ListenerTlsError, LoginError};
+use klamm_server::{BrokerError, ListenerTlsError, SaslConfigError};
 use klamm_storage::{DirectoryError, StorageError};
 use klamm_types::print_duration;
 use thiserror::Error;
@@ -24,25 +24,25 @@ pub enum StartError {
     #[error(transparent)]
     Tls(#[from] ListenerTlsError),
     #[error(transparent)]
-    Login(#[from] LoginError),
+    Login(#[from] SaslConfigError),
     #[error(transparent)]
     Directory(#[from] DirectoryError),
     /// The directories do not hold what this node had: serving them would lose records.
     #[error(transparent)]
     Incomplete(#[from] Incomplete),
-    #[error("the directory belongs to node {found}, but node {asked} is configured (--node, node.id)")]
+    #[error("the directory belongs to node {found}, but node {requested} is configured (--node, node.id)")]
     NodeId {
         /// In `meta.properties`.
         found: i32,
         /// In the configuration.
-        asked: i32,
+        requested: i32,
     },
-    #[error("the directory belongs to cluster {found}, but {asked} is configured (--cluster-id)")]
+    #[error("the directory belongs to cluster {found}, but {requested} is configured (--cluster-id)")]
     ClusterId {
         /// In `meta.properties`.
         found: String,
         /// In the configuration.
-        asked: String,
+        requested: String,
     },
     /// A new directory is to join a cluster, and no id is available.
     #[error(
@@ -59,10 +59,10 @@ pub enum StartError {
     UnknownCluster { waited: Duration, why: String },
     /// The configured id of a new directory differs from that of the running cluster.
     #[error(
-        "the quorum belongs to cluster {found}, but {asked} is configured (INCONSISTENT_CLUSTER_ID): correct \
+        "the quorum belongs to cluster {found}, but {requested} is configured (INCONSISTENT_CLUSTER_ID): correct \
         --cluster-id, or leave it out"
     )]
-    OtherCluster { found: String, asked: String },
+    OtherCluster { found: String, requested: String },
     #[error("the controller rejected this broker's registration: {} ({})", .0.message(), .0.name())]
     Registration(ErrorCode),
     #[error("the quorum had no leader within {} (initial.broker.registration.timeout.ms)", print_duration(*.0))]
@@ -77,14 +77,14 @@ pub enum StartError {
     Override(#[from] InvalidOverride),
     /// A task of the start has panicked or stopped, or a thread could not be started.
     #[error("the broker cannot start: {0}")]
-    Broken(String),
+    Internal(String),
 }
 
 impl From<BrokerError> for StartError {
     fn from(error: BrokerError) -> Self {
         match error {
             BrokerError::Storage(error) => Self::Storage(error),
-            BrokerError::Internal(why) => Self::Broken(why),
+            BrokerError::Internal(why) => Self::Internal(why),
         }
     }
 }
@@ -97,5 +97,5 @@ pub enum StopError {
     Unclean { unclean: usize, all: usize },
     /// A part of the broker has panicked.
     #[error("the broker did not stop completely: {0}")]
-    Broken(String),
+    Internal(String),
 }

@@ -227,7 +227,7 @@ async fn send<R: Request>(
     };
     let connection = match broker {
         Some(broker) => cluster.connection(broker, lane).await?,
-        None => cluster.home().await?,
+        None => cluster.any_connection().await?,
     };
     let options = cluster.options();
     // A silent broker must not block the shared connection for long; others can serve these requests.

@@ -10,7 +10,7 @@ use klamm_net::listener::Attacher;
 use klamm_net::outgoing::{Connection, ConnectionError, ConnectionOptions, Login};
 use klamm_registry::supervised::CLIENT_ID;
 use klamm_registry::{AuthResult, AuthorizationHeader, Credentials, Permissions, TOPIC};
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_security::{Mechanism, Principal, Secret, plain};
 
 use super::upstream::attach;
@@ -148,7 +148,7 @@ impl ClientChecker {
         self.query(Peer { principal, ..peer(&self.security.listener) }, None).await
     }
 
-    async fn query(&self, peer: Peer, proof: Option<Proof>) -> AuthResult {
+    async fn query(&self, peer: Peer, proof: Option<ClientCredentials>) -> AuthResult {
         let stream = attach(&self.attacher, peer).map_err(|error| error.to_string())?;
         let login = proof.map(|proof| Arc::new(Login::By(proof)));
         let options =
@@ -164,16 +164,24 @@ impl ClientChecker {
     }
 }
 
-fn proof(mechanism: Mechanism, header: &AuthorizationHeader) -> Option<Proof> {
+fn proof(mechanism: Mechanism, header: &AuthorizationHeader) -> Option<ClientCredentials> {
     match (mechanism, header) {
         (Mechanism::Plain, AuthorizationHeader::Basic { user, password }) => {
-            Some(Proof::Plain(plain::Login { user: user.clone(), password: Secret::new(password) }))
+            Some(ClientCredentials::Plain(plain::Credentials {
+                user: user.clone(),
+                password: Secret::new(password),
+            }))
         }
         (Mechanism::Scram(hash), AuthorizationHeader::Basic { user, password }) => {
-            Some(Proof::Scram { hash, user: user.clone(), password: Secret::new(password), by_token: false })
+            Some(ClientCredentials::Scram {
+                hash,
+                user: user.clone(),
+                password: Secret::new(password),
+                by_token: false,
+            })
         }
         (Mechanism::OAuthBearer, AuthorizationHeader::Bearer(token)) => {
-            Some(Proof::Bearer { token: Secret::new(token), extensions: Vec::new() })
+            Some(ClientCredentials::Bearer { token: Secret::new(token), extensions: Vec::new() })
         }
         _ => None,
     }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::{Pulled, Reading};
+use klamm_client::{ConsumerEvent, ReadState};
 use klamm_registry::{RegistryError, TOPIC};
 use klamm_schemas::registry::SubjectIndex;
 use parking_lot::RwLock;
@@ -46,10 +46,10 @@ impl Subjects {
     /// Reads from the beginning. Replaying the log over the index leads to the same index.
     async fn read(&self, upstream: &Upstream) -> Result<(), RegistryError> {
         let mut consumer = klamm_registry::consume(&upstream.connect().await?, TOPIC)?;
-        let mut reading = Reading::default();
+        let mut reading = ReadState::default();
         while let Some(pulled) = consumer.next().await {
             match pulled {
-                Pulled::Data(fetched) => {
+                ConsumerEvent::Data(fetched) => {
                     let applied = fetched.read(&mut reading, |_, record| {
                         self.index.write().apply(record.key.unwrap_or_default(), record.value);
                         Ok::<_, (i64, _)>(ControlFlow::Continue(()))
@@ -59,11 +59,11 @@ impl Subjects {
                     }
                     self.position.send_replace(fetched.next_position().0);
                 }
-                Pulled::MadeAgain { .. } => {
+                ConsumerEvent::TopicRecreated { .. } => {
                     *self.index.write() = SubjectIndex::default();
                     self.position.send_replace(0);
                 }
-                Pulled::Failed(_, error) => {
+                ConsumerEvent::Failed(_, error) => {
                     return Err(RegistryError::Unreadable {
                         topic: TOPIC.to_owned(),
                         why: error.to_string(),

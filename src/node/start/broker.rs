@@ -31,7 +31,7 @@ pub(super) async fn start(
         config,
         directories,
         controller,
-        logins,
+        authenticator,
         clock,
         certificates,
         calls,
@@ -47,7 +47,7 @@ pub(super) async fn start(
         directories,
         certificates,
         calls,
-        logins,
+        authenticator,
         connection_limits,
         awaits_schemas,
         listeners,
@@ -60,7 +60,7 @@ pub(super) async fn start(
         broker.spawn(leaderless::watch(core.controller.clone(), core.config(), controller_options));
         broker.spawn_worker(lifecycle::run(core, registration.clone(), unfenced));
         let waited = is_unfenced.wait_for(|is_unfenced| *is_unfenced).await;
-        waited.map_err(|_| StartError::Broken("the heartbeat task has stopped".to_owned()))?;
+        waited.map_err(|_| StartError::Internal("the heartbeat task has stopped".to_owned()))?;
     }
     Ok((broker, registration))
 }
@@ -75,7 +75,7 @@ async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
     tokio::select! {
         registered = lifecycle::register(controller, &registration, config, &**clock) => registered?,
         () = leaderless::watch(controller.clone(), Arc::clone(config), calls.controllers.clone()) => {
-            return Err(StartError::Broken("the controller thread has stopped".to_owned()));
+            return Err(StartError::Internal("the controller thread has stopped".to_owned()));
         }
     };
     Ok(Some(registration))

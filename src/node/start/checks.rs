@@ -11,10 +11,10 @@ use klamm_controller::{Claimant, FoundMetadata, RemovedTopics};
 use klamm_server::AbsentDirectory;
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
-use klamm_storage::reader::{FolderKind, PartitionFolder};
+use klamm_storage::reader::{DirKind, PartitionDir};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
-use super::survey::{self, Survey};
+use super::scan::{self, DirectoryScan};
 use crate::error::{Incomplete, StartError};
 
 /// Kafka's `DirectoryId.LOST`: the replica is in a failed directory whose id is unknown.
@@ -28,25 +28,25 @@ pub(super) struct Findings {
     pub(super) lost_topic_ids: Vec<(PathBuf, Uuid)>,
 }
 
-pub(super) struct LoneNode<'a> {
+pub(super) struct StandaloneChecks<'a> {
     pub(super) claimant: &'a Claimant,
     pub(super) found: &'a FoundMetadata,
-    pub(super) surveys: &'a [Survey],
+    pub(super) scans: &'a [DirectoryScan],
     /// Whether a configured directory is unreadable. It goes offline, and its partitions are not recreated elsewhere.
     pub(super) has_failed_directory: bool,
 }
 
-impl LoneNode<'_> {
+impl StandaloneChecks<'_> {
     pub(super) fn check(&self) -> Result<Findings, StartError> {
         self.check_metadata_exists()?;
         self.check_metadata_end()?;
-        let (doubtful, emptied) = self.doubtful_folders();
+        let (unclaimed, emptied) = self.unclaimed_partitions();
         let missing = self.missing_partitions(&emptied);
-        if doubtful.is_empty() && missing.is_empty() {
+        if unclaimed.is_empty() && missing.is_empty() {
             return Ok(Findings::default());
         }
         let removed = self.found.removed_topics(self.claimant)?;
-        let lost_topic_ids = self.check_owners(doubtful, &removed)?;
+        let lost_topic_ids = self.check_owners(unclaimed, &removed)?;
         let absent = self.check_missing(missing, &emptied, &removed)?;
         Ok(Findings { absent, lost_topic_ids })
     }
@@ -56,18 +56,18 @@ impl LoneNode<'_> {
     }
 
     fn is_clean(&self) -> bool {
-        self.surveys.iter().any(|survey| survey.clean_epoch.is_some())
+        self.scans.iter().any(|scan| scan.clean_epoch.is_some())
     }
 
-    fn logs(&self) -> impl Iterator<Item = &PartitionFolder> {
-        self.surveys.iter().flat_map(|survey| &survey.logs)
+    fn logs(&self) -> impl Iterator<Item = &PartitionDir> {
+        self.scans.iter().flat_map(|scan| &scan.logs)
     }
 
     fn check_metadata_exists(&self) -> Result<(), Incomplete> {
         if !self.found.image().features().is_empty() {
             return Ok(());
         }
-        match self.surveys.iter().find(|survey| survey.was_served() || survey.has_records(self.disk())) {
+        match self.scans.iter().find(|scan| scan.was_served() || scan.has_records(self.disk())) {
             Some(used) => {
                 Err(Incomplete::NoMetadata { folder: self.claimant.folder(), used: used.path.clone() })
             }
@@ -78,14 +78,14 @@ impl LoneNode<'_> {
     fn check_metadata_end(&self) -> Result<(), Incomplete> {
         let end = self.found.end_offset();
         // A broker's epoch is the offset of its registration.
-        let marks = self.surveys.iter().filter_map(|survey| {
-            let reached = Offset(survey.clean_epoch?.saturating_add(1));
-            (reached > end).then(|| (survey.path.join(CLEAN_SHUTDOWN_FILE), reached))
+        let marks = self.scans.iter().filter_map(|scan| {
+            let reached = Offset(scan.clean_epoch?.saturating_add(1));
+            (reached > end).then(|| (scan.path.join(CLEAN_SHUTDOWN_FILE), reached))
         });
-        let (witnesses, ends): (Vec<_>, Vec<_>) = self.found.later_files(self.claimant).chain(marks).unzip();
+        let (evidence, ends): (Vec<_>, Vec<_>) = self.found.later_files(self.claimant).chain(marks).unzip();
         match ends.into_iter().max() {
             Some(reached) => {
-                Err(Incomplete::MetadataCut { folder: self.claimant.folder(), end, reached, witnesses })
+                Err(Incomplete::MetadataTruncated { folder: self.claimant.folder(), end, reached, evidence })
             }
             None => Ok(()),
         }
@@ -93,10 +93,10 @@ impl LoneNode<'_> {
 
     /// Returns the partition directories that have records but are not in the metadata, with their topic ids, and the
     /// partitions whose directories are empty. An unreadable directory is reported when its log is opened.
-    fn doubtful_folders(&self) -> (Vec<(&PartitionFolder, Option<Uuid>)>, HashSet<&TopicPartition>) {
-        let (mut doubtful, mut emptied) = (Vec::new(), HashSet::new());
-        for log in self.logs().filter(|log| log.kind == FolderKind::Current) {
-            let Ok(id) = survey::topic_id(self.disk(), &log.path) else { continue };
+    fn unclaimed_partitions(&self) -> (Vec<(&PartitionDir, Option<Uuid>)>, HashSet<&TopicPartition>) {
+        let (mut unclaimed, mut emptied) = (Vec::new(), HashSet::new());
+        for log in self.logs().filter(|log| log.kind == DirKind::Current) {
+            let Ok(id) = scan::topic_id(self.disk(), &log.path) else { continue };
             let topic = id.and_then(|id| self.found.image().topic_by_id(id));
             // Under another topic name it is a copy, or its partition is reported as missing.
             let is_known = topic.is_some_and(|topic| {
@@ -105,23 +105,23 @@ impl LoneNode<'_> {
             if is_known {
                 continue;
             }
-            if survey::has_records(self.disk(), &log.path).unwrap_or(false) {
-                doubtful.push((log, id));
+            if scan::has_records(self.disk(), &log.path).unwrap_or(false) {
+                unclaimed.push((log, id));
             } else if self.disk().list(&log.path).is_ok_and(|entries| entries.is_empty()) {
                 emptied.insert(&log.partition);
             }
         }
-        (doubtful, emptied)
+        (unclaimed, emptied)
     }
 
     /// Allows only the directories of deleted topics to become stray. Returns those whose topic id can be restored.
     fn check_owners(
         &self,
-        doubtful: Vec<(&PartitionFolder, Option<Uuid>)>,
+        unclaimed: Vec<(&PartitionDir, Option<Uuid>)>,
         removed: &RemovedTopics,
     ) -> Result<Vec<(PathBuf, Uuid)>, Incomplete> {
         let (mut unknown, mut restorable) = (Vec::new(), Vec::new());
-        for (log, id) in doubtful {
+        for (log, id) in unclaimed {
             let name = log.partition.topic.as_str();
             let topic = self
                 .found
@@ -177,7 +177,7 @@ impl LoneNode<'_> {
         removed: &RemovedTopics,
     ) -> Result<Vec<AbsentDirectory>, Incomplete> {
         let mut checkpointed: BTreeMap<TopicPartition, Vec<PathBuf>> = BTreeMap::new();
-        for (partition, file) in self.surveys.iter().flat_map(|survey| survey.checkpointed(self.disk())) {
+        for (partition, file) in self.scans.iter().flat_map(|scan| scan.checkpointed(self.disk())) {
             checkpointed.entry(partition).or_default().push(file);
         }
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
@@ -196,7 +196,7 @@ impl LoneNode<'_> {
             }
         }
         if !folders.is_empty() {
-            return Err(Incomplete::Vanished {
+            return Err(Incomplete::PartitionsLost {
                 folders: Vec::from_iter(folders),
                 checkpoints: Vec::from_iter(checkpoints),
             });
@@ -211,7 +211,7 @@ impl LoneNode<'_> {
     }
 
     fn has_directory(&self, id: Uuid) -> bool {
-        self.surveys.iter().any(|survey| survey.id() == Some(id))
+        self.scans.iter().any(|scan| scan.id() == Some(id))
     }
 
     /// The directories that this node had at its last start.

@@ -28,9 +28,9 @@ use tracing::{info, warn};
 
 use super::Prepared;
 use super::listeners::ControllerListeners;
-use super::quorum::of_voters;
+use super::quorum::cluster_id_of_voters;
 use crate::error::StartError;
-use crate::shutdown::DRAIN_PATIENCE;
+use crate::shutdown::DRAIN_TIMEOUT;
 
 /// The ApiVersions error of a controller without a cluster id.
 const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;
@@ -38,16 +38,16 @@ const NO_ID: ErrorCode = ErrorCode::BrokerNotAvailable;
 const NOT_READY: ErrorCode = ErrorCode::NotController;
 /// Larger than any ApiVersions request.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The delay before the wait is first logged, and the interval at which the same reason is logged again.
 const FIRST_WARNING: Duration = Duration::from_secs(1);
-const WARNING_PAUSE: Duration = Duration::from_secs(30);
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
-pub(super) struct Inquiry {
+pub(super) struct ClusterIdDiscovery {
     prepared: Prepared,
     listeners: Option<ControllerListeners>,
     /// Open while the voters are queried.
-    gate: Option<Gate<Undecided>>,
+    gate: Option<Gate<PendingClusterId>>,
     state: State,
 }
 
@@ -58,31 +58,31 @@ enum State {
 }
 
 /// One controller's response.
-enum Said {
+enum ClusterIdResponse {
     Id {
         id: String,
         has_leader: bool,
     },
     NoId,
     /// Why there is no usable response.
-    Nothing(String),
+    Unavailable(String),
 }
 
-impl Inquiry {
+impl ClusterIdDiscovery {
     /// Takes the id from the directories, or else queries the voters once.
     pub(super) async fn begin(
         prepared: Prepared,
         mut listeners: Option<ControllerListeners>,
     ) -> Result<Self, StartError> {
-        let Prepared { config, clock, examined, .. } = &prepared;
-        let (Some(quorum), None) = (&config.quorum, &examined.cluster_id) else {
-            let id = examined.cluster_id.clone().or_else(|| config.cluster_id.clone());
+        let Prepared { config, clock, validated, .. } = &prepared;
+        let (Some(quorum), None) = (&config.quorum, &validated.cluster_id) else {
+            let id = validated.cluster_id.clone().or_else(|| config.cluster_id.clone());
             let state = State::Known(id.unwrap_or_else(|| random::id().to_string()));
             return Ok(Self { prepared, listeners, gate: None, state });
         };
-        let service = Arc::new(Undecided(if config.cluster_id.is_some() { NOT_READY } else { NO_ID }));
+        let service = Arc::new(PendingClusterId(if config.cluster_id.is_some() { NOT_READY } else { NO_ID }));
         let gate = listeners.as_mut().map(|listeners| listeners.serve(service, config, clock));
-        let state = ask_all(&prepared, quorum).await?;
+        let state = query_all(&prepared, quorum).await?;
         Ok(Self { prepared, listeners, gate, state })
     }
 
@@ -102,7 +102,7 @@ impl Inquiry {
     ) -> Result<(Prepared, Option<ControllerListeners>, String), StartError> {
         let id = self.wait().await?;
         if let (Some(gate), Some(listeners)) = (self.gate, &mut self.listeners) {
-            gate.close(DRAIN_PATIENCE).await;
+            gate.close(DRAIN_TIMEOUT).await;
             listeners.rebind(&self.prepared.config, &self.prepared.certificates)?;
         }
         Ok((self.prepared, self.listeners, id))
@@ -110,7 +110,7 @@ impl Inquiry {
 
     async fn wait(&mut self) -> Result<String, StartError> {
         let Prepared { config, clock, .. } = &self.prepared;
-        let (began, patience) = (clock.elapsed(), duration_of_ms(config.cluster.registration_timeout_ms));
+        let (began, time_limit) = (clock.elapsed(), duration_of_ms(config.cluster.registration_timeout_ms));
         let (mut warn_at, mut warned) = (began + FIRST_WARNING, None);
         loop {
             let (why, quorum) = match (&self.state, &config.quorum) {
@@ -120,39 +120,39 @@ impl Inquiry {
             };
             let now = clock.elapsed();
             // A controller-only voter has no broker registration to time out.
-            if now >= began.saturating_add(patience) && (quorum.is_broker || quorum.voters.is_empty()) {
-                return Err(StartError::UnknownCluster { waited: patience, why: why.clone() });
+            if now >= began.saturating_add(time_limit) && (quorum.is_broker || quorum.voters.is_empty()) {
+                return Err(StartError::UnknownCluster { waited: time_limit, why: why.clone() });
             }
             if now >= warn_at || warned.as_ref().is_some_and(|warned| warned != why) {
                 warn!(
                     "waiting for the quorum: {why}. This node is new, and needs the voters to learn its cluster id"
                 );
-                (warn_at, warned) = (now + WARNING_PAUSE, Some(why.clone()));
+                (warn_at, warned) = (now + WARNING_INTERVAL, Some(why.clone()));
             }
-            clock.wait(RETRY_PAUSE).await;
-            self.state = ask_all(&self.prepared, quorum).await?;
+            clock.wait(RETRY_BACKOFF).await;
+            self.state = query_all(&self.prepared, quorum).await?;
         }
     }
 }
 
 /// Queries every controller once.
-async fn ask_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, StartError> {
-    let derived = (!quorum.voters.is_empty()).then(|| of_voters(&quorum.voters).to_string());
-    let answers = collect(prepared, quorum, derived.as_deref()).await;
+async fn query_all(prepared: &Prepared, quorum: &QuorumConfig) -> Result<State, StartError> {
+    let derived = (!quorum.voters.is_empty()).then(|| cluster_id_of_voters(&quorum.voters).to_string());
+    let responses = collect(prepared, quorum, derived.as_deref()).await;
     let (mut ids, mut silent) = (BTreeSet::new(), Vec::new());
-    for (name, said) in answers {
-        match (said, &prepared.config.cluster_id) {
-            (Said::Id { id, has_leader: true }, Some(asked)) if id != *asked => {
-                return Err(StartError::OtherCluster { found: id, asked: asked.clone() });
+    for (name, response) in responses {
+        match (response, &prepared.config.cluster_id) {
+            (ClusterIdResponse::Id { id, has_leader: true }, Some(requested)) if id != *requested => {
+                return Err(StartError::OtherCluster { found: id, requested: requested.clone() });
             }
-            (Said::Id { id, has_leader: true }, _) => return Ok(joins(id)),
-            (Said::Id { id, .. }, _) => drop(ids.insert(id)),
-            (Said::NoId, _) => {}
-            (Said::Nothing(why), _) => silent.push(format!("{name} {why}")),
+            (ClusterIdResponse::Id { id, has_leader: true }, _) => return Ok(joins(id)),
+            (ClusterIdResponse::Id { id, .. }, _) => drop(ids.insert(id)),
+            (ClusterIdResponse::NoId, _) => {}
+            (ClusterIdResponse::Unavailable(why), _) => silent.push(format!("{name} {why}")),
         }
     }
-    if let Some(asked) = &prepared.config.cluster_id {
-        return Ok(State::Known(asked.clone()));
+    if let Some(requested) = &prepared.config.cluster_id {
+        return Ok(State::Known(requested.clone()));
     }
     if ids.len() > 1 {
         let ids = Vec::from_iter(ids).join(", ");
@@ -180,8 +180,12 @@ fn joins(id: String) -> State {
 }
 
 /// The controllers' responses, each with its name. The first one that knows a leader is returned alone.
-async fn collect(prepared: &Prepared, quorum: &QuorumConfig, derived: Option<&str>) -> Vec<(String, Said)> {
-    let voters = quorum.voters.iter().filter(|(id, _)| *id != prepared.examined.node_id);
+async fn collect(
+    prepared: &Prepared,
+    quorum: &QuorumConfig,
+    derived: Option<&str>,
+) -> Vec<(String, ClusterIdResponse)> {
+    let voters = quorum.voters.iter().filter(|(id, _)| *id != prepared.validated.node_id);
     let servers = quorum.bootstrap.iter().filter(|_| quorum.voters.is_empty());
     let named = voters.map(|(id, address)| (format!("{id}@"), address));
     let timeout = duration_of_ms(quorum.request_timeout_ms);
@@ -197,31 +201,40 @@ async fn collect(prepared: &Prepared, quorum: &QuorumConfig, derived: Option<&st
         let (name, address) =
             (format!("{id}{host}:{port}"), Address::Tcp { host: host.clone(), port: *port });
         let (options, derived) = (options.clone(), derived.map(str::to_owned));
-        calls.spawn(async move { (name, ask(&address, &options, derived).await) });
+        calls.spawn(async move { (name, query(&address, &options, derived).await) });
     }
-    let mut answers = Vec::new();
-    while let Some(answer) = calls.join_next().await {
-        let answer =
-            answer.unwrap_or_else(|error| ("a controller".to_owned(), Said::Nothing(error.to_string())));
-        if matches!(answer.1, Said::Id { has_leader: true, .. }) {
-            return vec![answer];
+    let mut responses = Vec::new();
+    while let Some(response) = calls.join_next().await {
+        let response = response.unwrap_or_else(|error| {
+            ("a controller".to_owned(), ClusterIdResponse::Unavailable(error.to_string()))
+        });
+        if matches!(response.1, ClusterIdResponse::Id { has_leader: true, .. }) {
+            return vec![response];
         }
-        answers.push(answer);
+        responses.push(response);
     }
-    answers
+    responses
 }
 
-async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<String>) -> Said {
+async fn query(address: &Address, options: &ConnectionOptions, derived: Option<String>) -> ClusterIdResponse {
     let connection = match Connection::connect(address, options).await {
         Ok(connection) => connection,
-        Err(ConnectionError::Refused { code: NO_ID, .. }) => return Said::NoId,
-        Err(error) => return Said::Nothing(format!("does not respond ({})", leaderless::reason(error))),
+        Err(ConnectionError::Refused { code: NO_ID, .. }) => return ClusterIdResponse::NoId,
+        Err(error) => {
+            return ClusterIdResponse::Unavailable(format!(
+                "does not respond ({})",
+                leaderless::reason(error)
+            ));
+        }
     };
     let why = match describe_cluster(&connection).await {
-        Ok(answer) if answer.error_code == 0 && !answer.cluster_id.is_empty() => {
-            return Said::Id { id: answer.cluster_id.to_string(), has_leader: answer.controller_id >= 0 };
+        Ok(response) if response.error_code == 0 && !response.cluster_id.is_empty() => {
+            return ClusterIdResponse::Id {
+                id: response.cluster_id.to_string(),
+                has_leader: response.controller_id >= 0,
+            };
         }
-        Ok(answer) => ErrorCode::from_wire(answer.error_code).name().to_owned(),
+        Ok(response) => ErrorCode::from_wire(response.error_code).name().to_owned(),
         Err(error) => error.to_string(),
     };
     // DescribeCluster needs the ALTER permission and, in Kafka, metadata.version 3.7. Without them the derived id can
@@ -230,10 +243,10 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
         && let Ok(connection) = Connection::connect(address, options).await
     {
         let probe = VoteRequest { cluster_id: Some(id.as_str().into()), ..VoteRequest::default() };
-        match connection.call(&probe).await.map(|answer| ErrorCode::from_wire(answer.error_code)) {
-            Ok(ErrorCode::InvalidRequest) => return Said::Id { id, has_leader: false },
+        match connection.call(&probe).await.map(|response| ErrorCode::from_wire(response.error_code)) {
+            Ok(ErrorCode::InvalidRequest) => return ClusterIdResponse::Id { id, has_leader: false },
             Ok(code @ ErrorCode::ClusterAuthorizationFailed) => {
-                return Said::Nothing(format!(
+                return ClusterIdResponse::Unavailable(format!(
                     "does not authorize this node ({}): add its principal to super.users on the voters",
                     code.name()
                 ));
@@ -241,13 +254,15 @@ async fn ask(address: &Address, options: &ConnectionOptions, derived: Option<Str
             _ => {}
         }
     }
-    Said::Nothing(format!("does not report its cluster id ({why}); give it with --cluster-id"))
+    ClusterIdResponse::Unavailable(format!(
+        "does not report its cluster id ({why}); give it with --cluster-id"
+    ))
 }
 
 /// The controller listener while the cluster id is unknown: it responds to ApiVersions with this error.
-struct Undecided(ErrorCode);
+struct PendingClusterId(ErrorCode);
 
-impl Service for Undecided {
+impl Service for PendingClusterId {
     type Session = Arc<Peer>;
 
     fn open(&self, peer: &Peer) -> Arc<Peer> {

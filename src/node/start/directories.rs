@@ -14,15 +14,15 @@ use klamm_storage::{DirectoryError, Disk, LogDirectories, StorageError};
 use klamm_types::Uuid;
 use tracing::{error, warn};
 
-use super::checks::{Findings, LoneNode};
-use super::survey::Survey;
+use super::checks::{Findings, StandaloneChecks};
+use super::scan::DirectoryScan;
 use crate::error::{Incomplete, StartError};
 
 /// The node id if neither the directories nor the configuration have one.
 const DEFAULT_NODE_ID: i32 = 1;
 
 /// What the validated directories contain.
-pub(super) struct Examined {
+pub(super) struct Validated {
     pub(super) node_id: i32,
     /// `None` if all directories are new.
     pub(super) cluster_id: Option<String>,
@@ -41,44 +41,44 @@ pub(super) fn lock(
     disk: &Arc<dyn Disk>,
     config: &BrokerConfig,
     may_lack_disks: bool,
-) -> Result<(LogDirectories, Examined), StartError> {
+) -> Result<(LogDirectories, Validated), StartError> {
     let mut paths = config.log_dirs.clone();
     let is_metadata_separate = !paths.contains(&config.metadata_log_dir);
     if is_metadata_separate {
         paths.insert(0, config.metadata_log_dir.clone());
     }
     let examine = || examine(disk, config, &paths, may_lack_disks);
-    let unused = examine_before_creating(&**disk, &paths, examine)?;
+    let unused = validate_before_creating(&**disk, &paths, examine)?;
     let used: Vec<PathBuf> = paths.iter().filter(|path| !unused.contains(path)).cloned().collect();
     let mut directories = LogDirectories::open(disk, &used)?;
-    let examined = examine()?;
-    directories.release(&examined.unused);
+    let validated = examine()?;
+    directories.release(&validated.unused);
     if is_metadata_separate {
         directories.reserve_for_metadata(&config.metadata_log_dir);
     }
-    for path in &examined.unused {
+    for path in &validated.unused {
         error!(
             "{} is empty while a log directory of this node is missing. Is its disk mounted? It is not used until \
             no partition is missing",
             path.display()
         );
     }
-    if examined.has_lost_metadata {
+    if validated.has_lost_metadata {
         warn!(
             "{} has no metadata log, but this node has records: it waits for the leader of its cluster, and will not \
             form a new cluster. If all voters log this, check that their disks are mounted",
             config.metadata_log_dir.display()
         );
     }
-    Ok((directories, examined))
+    Ok((directories, validated))
 }
 
 /// Locking creates the directory and its lock file, so if one is missing, validation also runs before locking. Returns
 /// the directories that must not be opened.
-fn examine_before_creating(
+fn validate_before_creating(
     disk: &dyn Disk,
     paths: &[PathBuf],
-    examine: impl FnOnce() -> Result<Examined, StartError>,
+    examine: impl FnOnce() -> Result<Validated, StartError>,
 ) -> Result<Vec<PathBuf>, StartError> {
     let has_lock_file = |path: &&PathBuf| disk.stat(&path.join(LOCK_FILE)).is_ok_and(|stat| stat.is_some());
     let (lockable, others): (Vec<_>, Vec<_>) = paths.iter().partition(has_lock_file);
@@ -95,7 +95,7 @@ fn examine_before_creating(
         }
     }
     match examine() {
-        Ok(examined) => Ok(examined.unused),
+        Ok(validated) => Ok(validated.unused),
         // Another process has started to write there, so what was read may be incomplete.
         Err(_) if others.iter().any(has_lock_file) => Ok(Vec::new()),
         Err(refusal) => Err(refusal),
@@ -107,14 +107,12 @@ fn examine(
     config: &BrokerConfig,
     paths: &[PathBuf],
     may_lack_disks: bool,
-) -> Result<Examined, StartError> {
-    let surveys = survey_all(&**disk, paths, &config.metadata_log_dir)?;
-    let (node_id, cluster_id) = identity(&surveys, config)?;
-    let home = surveys
-        .iter()
-        .find(|survey| survey.path == config.metadata_log_dir)
-        .ok_or(StartError::NoDirectory)?;
-    if let Some(other) = surveys.iter().find(|survey| survey.has_metadata_log && !home.has_metadata_log) {
+) -> Result<Validated, StartError> {
+    let scans = scan_all(&**disk, paths, &config.metadata_log_dir)?;
+    let (node_id, cluster_id) = identity(&scans, config)?;
+    let home =
+        scans.iter().find(|scan| scan.path == config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
+    if let Some(other) = scans.iter().find(|scan| scan.has_metadata_log && !home.has_metadata_log) {
         return Err(
             Incomplete::MetadataElsewhere { found: other.path.clone(), expected: home.path.clone() }.into()
         );
@@ -128,12 +126,12 @@ fn examine(
         has_several_voters: config.quorum.is_some(),
     };
     let found = Controller::examine(&claimant).map_err(|error| blame_properties(error, home))?;
-    let failed = paths.len() - surveys.len();
+    let failed = paths.len() - scans.len();
     let Findings { absent, lost_topic_ids } = match config.quorum {
-        None => LoneNode {
+        None => StandaloneChecks {
             claimant: &claimant,
             found: &found,
-            surveys: &surveys,
+            scans: &scans,
             has_failed_directory: failed > 0,
         }
         .check()?,
@@ -142,19 +140,18 @@ fn examine(
     if !absent.is_empty() && !may_lack_disks {
         return Err(Incomplete::AbsentDirectories(absent).into());
     }
-    let unused = if absent.len() > failed { empty_log_dirs(&surveys, config) } else { Vec::new() };
+    let unused = if absent.len() > failed { empty_log_dirs(&scans, config) } else { Vec::new() };
     let is_usable =
-        |survey: &Survey| config.log_dirs.contains(&survey.path) && !unused.contains(&survey.path);
-    if !unused.is_empty() && !surveys.iter().any(is_usable) {
+        |scan: &DirectoryScan| config.log_dirs.contains(&scan.path) && !unused.contains(&scan.path);
+    if !unused.is_empty() && !scans.iter().any(is_usable) {
         return Err(Incomplete::NoLogDirectory { empty: unused, absent }.into());
     }
-    let has_lost_metadata =
-        found.end_offset().0 == 0 && surveys.iter().any(|survey| survey.has_records(&**disk));
-    Ok(Examined { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
+    let has_lost_metadata = found.end_offset().0 == 0 && scans.iter().any(|scan| scan.has_records(&**disk));
+    Ok(Validated { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
 }
 
 /// A directory without an id does not match the voter in its metadata log, but the real fault is in `meta.properties`.
-fn blame_properties(error: ControllerError, home: &Survey) -> StartError {
+fn blame_properties(error: ControllerError, home: &DirectoryScan) -> StartError {
     let (node_id, directory_id) = match &error {
         ControllerError::OtherDirectory { node_id, found, .. } if home.id().is_none() => {
             (*node_id, Some(found.clone()))
@@ -169,50 +166,53 @@ fn blame_properties(error: ControllerError, home: &Survey) -> StartError {
 
 /// Scans the readable directories. The others go offline when they are opened, except that the metadata directory must
 /// be readable.
-fn survey_all(
+fn scan_all(
     disk: &dyn Disk,
     paths: &[PathBuf],
     metadata_dir: &Path,
-) -> Result<Vec<Survey>, DirectoryError> {
-    let mut surveys = Vec::with_capacity(paths.len());
+) -> Result<Vec<DirectoryScan>, DirectoryError> {
+    let mut scans = Vec::with_capacity(paths.len());
     for path in paths {
-        match Survey::read(disk, path) {
-            Ok(survey) => surveys.push(survey),
+        match DirectoryScan::read(disk, path) {
+            Ok(scan) => scans.push(scan),
             Err(DirectoryError::Storage(_)) if path != metadata_dir => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(surveys)
+    Ok(scans)
 }
 
 /// The node's id, and the cluster's if any directory has it.
-fn identity(surveys: &[Survey], config: &BrokerConfig) -> Result<(i32, Option<String>), StartError> {
-    let properties =
-        || surveys.iter().filter_map(|survey| Some((survey.path.as_path(), survey.meta.clone()?)));
+fn identity(scans: &[DirectoryScan], config: &BrokerConfig) -> Result<(i32, Option<String>), StartError> {
+    let properties = || scans.iter().filter_map(|scan| Some((scan.path.as_path(), scan.meta.clone()?)));
     let node_id = match (properties().find_map(|(_, meta)| meta.node_id), config.node_id) {
-        (Some(found), Some(asked)) if found != asked => return Err(StartError::NodeId { found, asked }),
-        (found, asked) => found.or(asked).unwrap_or(DEFAULT_NODE_ID),
+        (Some(found), Some(requested)) if found != requested => {
+            return Err(StartError::NodeId { found, requested });
+        }
+        (found, requested) => found.or(requested).unwrap_or(DEFAULT_NODE_ID),
     };
     let cluster_id = match (properties().find_map(|(_, meta)| meta.cluster_id), config.cluster_id.clone()) {
-        (Some(found), Some(asked)) if found != asked => return Err(StartError::ClusterId { found, asked }),
+        (Some(found), Some(requested)) if found != requested => {
+            return Err(StartError::ClusterId { found, requested });
+        }
         (found, _) => found,
     };
     LogDirectories::check_identity(properties(), cluster_id.as_deref().unwrap_or_default(), node_id)?;
     Ok((node_id, cluster_id))
 }
 
-fn empty_log_dirs(surveys: &[Survey], config: &BrokerConfig) -> Vec<PathBuf> {
-    let log_dirs = surveys.iter().filter(|survey| config.log_dirs.contains(&survey.path));
-    log_dirs.filter(|survey| survey.is_new()).map(|survey| survey.path.clone()).collect()
+fn empty_log_dirs(scans: &[DirectoryScan], config: &BrokerConfig) -> Vec<PathBuf> {
+    let log_dirs = scans.iter().filter(|scan| config.log_dirs.contains(&scan.path));
+    log_dirs.filter(|scan| scan.is_new()).map(|scan| scan.path.clone()).collect()
 }
 
-impl Examined {
+impl Validated {
     /// Rewrites a lost `partition.metadata`, if only one topic has ever had that name.
     pub(super) fn restore_topic_ids(&self, directories: &LogDirectories) -> Result<(), StorageError> {
         for (folder, id) in &self.lost_topic_ids {
             let Some(directory) = folder.parent().and_then(|path| directories.at(path)) else { continue };
             let file = folder.join(PARTITION_METADATA_FILE);
-            let written = replace_file(&*directory.home().disk, &file, &render_partition_metadata(*id));
+            let written = replace_file(&*directory.context().disk, &file, &render_partition_metadata(*id));
             written.map_err(|source| StorageError::Io { action: "replace", path: file.clone(), source })?;
             warn!("{} was missing or damaged, and is restored from the metadata log", file.display());
         }

@@ -66,7 +66,7 @@ impl ControllerListeners {
                 .map(|it| (it.name.clone(), it.address.clone()))
                 .collect(),
             bound: Vec::new(),
-            runtime: ControllerRuntime::new().map_err(|error| StartError::Broken(error.to_string()))?,
+            runtime: ControllerRuntime::new().map_err(|error| StartError::Internal(error.to_string()))?,
         };
         listeners.rebind(config, certificates)?;
         Ok(Some(listeners))

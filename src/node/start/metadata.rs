@@ -6,13 +6,13 @@ use std::sync::Arc;
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerOptions, mark_incarnation};
 use klamm_metadata::{BrokerEndpoint, Image};
-use klamm_server::{Calls, Certificates, Logins};
+use klamm_server::{Authenticator, Certificates, OutgoingOptions};
 use klamm_storage::LogDirectories;
 use klamm_types::{Clock, random};
 use tracing::warn;
 
 use super::Prepared;
-use super::directories::Examined;
+use super::directories::Validated;
 use super::listeners::controller_endpoint;
 use super::quorum::member_options;
 use crate::error::StartError;
@@ -25,29 +25,29 @@ pub(super) struct Opened {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) directories: Arc<LogDirectories>,
     pub(super) controller: Controller,
-    pub(super) logins: Arc<Logins>,
+    pub(super) authenticator: Arc<Authenticator>,
     /// The advertised client endpoints.
     endpoints: Vec<BrokerEndpoint>,
     /// Its topics were created under the configuration of a broker other than klamm.
     is_adopted: bool,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
-    pub(super) calls: Calls,
+    pub(super) calls: OutgoingOptions,
 }
 
 /// Claims the directories for this cluster, and starts the controller.
 pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, StartError> {
-    let Prepared { config, clock, endpoints, rules, certificates, calls, directories, examined } = prepared;
-    directories.claim(&cluster_id, examined.node_id, random::id)?;
-    examined.restore_topic_ids(&directories)?;
-    let Examined { node_id, found, has_lost_metadata, .. } = examined;
+    let Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated } = prepared;
+    directories.claim(&cluster_id, validated.node_id, random::id)?;
+    validated.restore_topic_ids(&directories)?;
+    let Validated { node_id, found, has_lost_metadata, .. } = validated;
     let is_adopted = found.is_adopted(node_id);
     let config = if is_adopted { adopted(config) } else { config };
     let config = Arc::new(enforcing(config, found.image().acls().count()).with_node_id(node_id));
     warn_of_unusable_tokens(found.image(), &config);
     let metadata = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let options = ControllerOptions {
-        home: metadata.home().clone(),
+        home: metadata.context().clone(),
         metadata_dir: metadata.path().to_owned(),
         metadata_dir_id: metadata.id().unwrap_or_default(),
         log_dir_ids: directories.log_dir_ids(),
@@ -62,14 +62,14 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     };
     let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), has_lost_metadata);
     let controller = Controller::start_on(&found, options, config.quorum.as_ref().map(member))?;
-    let logins = Logins::new(rules, controller.clone(), Arc::clone(&clock));
+    let authenticator = Authenticator::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {
         node_id,
         cluster_id,
         config,
         directories,
         controller,
-        logins,
+        authenticator,
         endpoints,
         is_adopted,
         clock,

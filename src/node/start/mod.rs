@@ -9,28 +9,28 @@ mod directories;
 mod listeners;
 mod metadata;
 mod quorum;
-mod survey;
+mod scan;
 
 use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::BrokerEndpoint;
 use klamm_server::{
-    Calls, Certificates, ControllerListener, ControllerService, Rules, Subject, Watched, connection_limits,
-    leaderless,
+    Certificates, ControllerListener, ControllerService, MetricsListener, MetricsSource, OutgoingOptions,
+    SaslConfig, connection_limits, leaderless,
 };
 use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
 pub(crate) use listeners::{endpoint_address, host_name};
 use tokio::task::spawn_blocking;
 
-use self::cluster_id::Inquiry;
-use self::directories::Examined;
+use self::cluster_id::ClusterIdDiscovery;
+use self::directories::Validated;
 use self::listeners::ControllerListeners;
 use self::metadata::Opened;
-use crate::controller_only::{LoneController, RunningController};
+use crate::controller_only::{ControllerOnlyNode, RunningController};
 use crate::error::StartError;
-use crate::running::{Part, Ready, RunningNode, Serving};
+use crate::running::{BrokerNode, NodeRole, Ready, RunningNode};
 
 pub struct NodeOptions {
     pub config: BrokerConfig,
@@ -62,11 +62,11 @@ struct Prepared {
     clock: Arc<dyn Clock>,
     /// The advertised client endpoints.
     endpoints: Vec<BrokerEndpoint>,
-    rules: Rules,
+    rules: SaslConfig,
     certificates: Arc<Certificates>,
-    calls: Calls,
+    calls: OutgoingOptions,
     directories: Arc<LogDirectories>,
-    examined: Examined,
+    validated: Validated,
 }
 
 impl RunningNode {
@@ -77,12 +77,12 @@ impl RunningNode {
 
     async fn open(options: NodeOptions) -> Result<Self, StartError> {
         let NodeOptions { config, clock, disk, listens, awaits_schemas } = options;
-        let (config, watched) = if listens {
-            Watched::open(config, &clock).map_err(StartError::Metrics)?
+        let (config, metrics_listener) = if listens {
+            MetricsListener::open(config, &clock).map_err(StartError::Metrics)?
         } else {
             (config, None)
         };
-        let rules = Rules::read(&config)?;
+        let rules = SaslConfig::read(&config)?;
         let certificates = Arc::new(Certificates::load(&config)?);
         let (listeners, controllers) = if listens {
             (
@@ -97,31 +97,35 @@ impl RunningNode {
         let connection_limits = connection_limits::of(&config)?;
         let endpoints = listeners::endpoints(&config, &listeners);
         let prepared = blocking(move || {
-            let (directories, examined) = directories::lock(&disk, &config, listens)?;
+            let (directories, validated) = directories::lock(&disk, &config, listens)?;
             let directories = Arc::new(directories);
-            Ok(Prepared { config, clock, endpoints, rules, certificates, calls, directories, examined })
+            Ok(Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated })
         })
         .await?;
         let ready = Ready {
-            node: prepared.examined.node_id,
+            node: prepared.validated.node_id,
             listeners: listeners.iter().map(|listener| listener.address().clone()).collect(),
             controllers: controllers.as_ref().map(ControllerListeners::addresses).unwrap_or_default(),
-            metrics: watched.as_ref().map(|watched| watched.address().clone()),
+            metrics: metrics_listener.as_ref().map(|metrics_listener| metrics_listener.address().clone()),
         };
         let is_broker = prepared.config.quorum.as_ref().is_none_or(|quorum| quorum.is_broker);
-        let inquiry = Inquiry::begin(prepared, controllers).await?;
+        let discovery = ClusterIdDiscovery::begin(prepared, controllers).await?;
         if !is_broker && listens {
-            let controller = start_controller(inquiry, watched).await?;
-            return Ok(Self { part: Part::Controller(Box::new(controller)), ready, watched: None });
+            let controller = start_controller(discovery, metrics_listener).await?;
+            return Ok(Self {
+                part: NodeRole::Controller(Box::new(controller)),
+                ready,
+                metrics_listener: None,
+            });
         }
-        let (opened, controller_listener) = open_metadata(inquiry).await?;
+        let (opened, controller_listener) = open_metadata(discovery).await?;
         let parts = broker::Parts { listeners, connection_limits, awaits_schemas };
         let (broker, registration) = broker::start(opened, parts).await?;
-        if let Some(watched) = &watched {
-            watched.show(broker.metrics_subject());
+        if let Some(metrics_listener) = &metrics_listener {
+            metrics_listener.show(broker.metrics_subject());
         }
-        let serving = Serving { broker, controller_listener, registration };
-        Ok(Self { part: Part::Broker(Box::new(serving)), ready, watched })
+        let serving = BrokerNode { broker, controller_listener, registration };
+        Ok(Self { part: NodeRole::Broker(Box::new(serving)), ready, metrics_listener })
     }
 }
 
@@ -130,17 +134,19 @@ async fn blocking<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, StartError> + Send + 'static,
 ) -> Result<T, StartError> {
     let outcome = spawn_blocking(move || klamm_observe::with_all_distinct_lines(step)).await;
-    outcome.map_err(|error| StartError::Broken(error.to_string()))?
+    outcome.map_err(|error| StartError::Internal(error.to_string()))?
 }
 
 /// Waits for the cluster id, starts the controller and opens its listeners: the other voters must be able to connect
 /// before this node can register.
-async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<ControllerListener>), StartError> {
-    let (prepared, controllers, cluster_id) = inquiry.finish().await?;
+async fn open_metadata(
+    discovery: ClusterIdDiscovery,
+) -> Result<(Opened, Option<ControllerListener>), StartError> {
+    let (prepared, controllers, cluster_id) = discovery.finish().await?;
     let opened = blocking(move || metadata::open(prepared, cluster_id)).await?;
-    let Opened { controller, cluster_id, node_id, config, logins, clock, .. } = &opened;
+    let Opened { controller, cluster_id, node_id, config, authenticator, clock, .. } = &opened;
     let listener = controllers.map(|mut listeners| {
-        let service = ControllerService::new(controller, cluster_id, *node_id, config, logins);
+        let service = ControllerService::new(controller, cluster_id, *node_id, config, authenticator);
         ControllerListener { gate: listeners.serve(service, config, clock), runtime: listeners.runtime }
     });
     Ok((opened, listener))
@@ -148,31 +154,40 @@ async fn open_metadata(inquiry: Inquiry) -> Result<(Opened, Option<ControllerLis
 
 /// A controller-only node is ready once it listens, even without a cluster id: the other voters may be started only
 /// after that.
-async fn start_controller(inquiry: Inquiry, watched: Option<Watched>) -> Result<LoneController, StartError> {
-    let Prepared { certificates, directories, clock, .. } = inquiry.prepared();
+async fn start_controller(
+    discovery: ClusterIdDiscovery,
+    metrics_listener: Option<MetricsListener>,
+) -> Result<ControllerOnlyNode, StartError> {
+    let Prepared { certificates, directories, clock, .. } = discovery.prepared();
     let mut controller =
-        LoneController::new(Arc::clone(directories), Arc::clone(clock), Arc::clone(certificates));
-    if inquiry.waits_for_voters() {
-        controller.run_later(Box::pin(run_controller(inquiry, watched)));
+        ControllerOnlyNode::new(Arc::clone(directories), Arc::clone(clock), Arc::clone(certificates));
+    if discovery.waits_for_voters() {
+        controller.run_later(Box::pin(run_controller(discovery, metrics_listener)));
     } else {
-        controller.run(run_controller(inquiry, watched).await?);
+        controller.run(run_controller(discovery, metrics_listener).await?);
     }
     Ok(controller)
 }
 
-async fn run_controller(inquiry: Inquiry, watched: Option<Watched>) -> Result<RunningController, StartError> {
-    let (opened, listener) = open_metadata(inquiry).await?;
-    let listener = listener.ok_or_else(|| StartError::Broken("the controller has no listener".to_owned()))?;
+async fn run_controller(
+    discovery: ClusterIdDiscovery,
+    metrics_listener: Option<MetricsListener>,
+) -> Result<RunningController, StartError> {
+    let (opened, listener) = open_metadata(discovery).await?;
+    let listener =
+        listener.ok_or_else(|| StartError::Internal("the controller has no listener".to_owned()))?;
     let registration = metadata::registration(&opened);
-    let Opened { node_id, config, controller, directories, clock, certificates, calls, logins, .. } = opened;
-    if let Some(watched) = &watched {
+    let Opened {
+        node_id, config, controller, directories, clock, certificates, calls, authenticator, ..
+    } = opened;
+    if let Some(metrics_listener) = &metrics_listener {
         let (controller, certificates) = (controller.clone(), Arc::clone(&certificates));
-        watched.show(Subject::of_controller(node_id, controller, directories, certificates));
+        metrics_listener.show(MetricsSource::of_controller(node_id, controller, directories, certificates));
     }
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);
     let certificates = certificates.watch(Arc::clone(&clock));
     let background = async move {
-        tokio::join!(waiting, logins.keep_keys(), certificates);
+        tokio::join!(waiting, authenticator.refresh_keys(), certificates);
     };
-    Ok(RunningController::start(registration, controller, background, listener, &clock, watched))
+    Ok(RunningController::start(registration, controller, background, listener, &clock, metrics_listener))
 }

@@ -7,7 +7,7 @@ use klamm_net::outgoing::ConnectionOptions;
 use klamm_types::Uuid;
 
 /// An id that depends on the set of voters alone, not on the order in which they are listed.
-pub(super) fn of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
+pub(super) fn cluster_id_of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
     let mut names: Vec<String> =
         voters.iter().map(|(id, address)| format!("{id}@{}:{}", address.host, address.port)).collect();
     names.sort_unstable();
@@ -88,9 +88,9 @@ mod tests {
     #[test]
     fn voters_that_list_each_other_in_any_order_make_the_same_cluster() {
         let voter = |id: i32| (id, ControllerAddress { host: "h".to_owned(), port: 9000 + id as u16 });
-        let id = of_voters(&[voter(1), voter(2), voter(3)]);
-        assert_eq!(id, of_voters(&[voter(3), voter(1), voter(2)]));
-        assert_ne!(id, of_voters(&[voter(1), voter(2)]));
+        let id = cluster_id_of_voters(&[voter(1), voter(2), voter(3)]);
+        assert_eq!(id, cluster_id_of_voters(&[voter(3), voter(1), voter(2)]));
+        assert_ne!(id, cluster_id_of_voters(&[voter(1), voter(2)]));
         assert!(!id.is_reserved());
     }
 }

@@ -7,7 +7,7 @@
 use std::fmt::Write as _;
 
 use crate::names::{camel, snake};
-use crate::table::{Field, Holds, Message, Scalar, Versions};
+use crate::table::{Field, FieldType, Message, Scalar, Versions};
 
 macro_rules! line {
     ($out:expr, $($text:tt)*) => {{
@@ -198,8 +198,8 @@ impl Emitter<'_> {
         let nullable = self.may_be_null(field);
         let is_nullable = !field.nullable.is_empty();
         match &field.holds {
-            Holds::Scalar(Scalar::Records) => format!("d.records({flexible}, {nullable}, \"{name}\")"),
-            Holds::Scalar(scalar @ (Scalar::String | Scalar::Bytes)) => {
+            FieldType::Scalar(Scalar::Records) => format!("d.records({flexible}, {nullable}, \"{name}\")"),
+            FieldType::Scalar(scalar @ (Scalar::String | Scalar::Bytes)) => {
                 let method = method(*scalar);
                 if is_nullable {
                     format!("d.{method}_opt({flexible}, {nullable}, \"{name}\")")
@@ -207,22 +207,22 @@ impl Emitter<'_> {
                     format!("d.{method}({flexible}, \"{name}\")")
                 }
             }
-            Holds::Scalar(scalar) => format!("d.{}()", method(*scalar)),
-            Holds::ScalarArray(scalar) => {
+            FieldType::Scalar(scalar) => format!("d.{}()", method(*scalar)),
+            FieldType::ScalarArray(scalar) => {
                 let unwrap = if is_nullable { "" } else { ".unwrap_or_default()" };
                 format!("d.{}s({flexible}, {nullable}, \"{name}\"){unwrap}", method(*scalar))
             }
-            Holds::StructArray(of) if is_nullable => {
+            FieldType::StructArray(of) if is_nullable => {
                 format!("d.structs_opt({flexible}, {nullable}, v, \"{name}\", {of}::read)")
             }
-            Holds::StructArray(of) => format!("d.structs({flexible}, v, \"{name}\", {of}::read)"),
-            Holds::Struct(of) if is_nullable && field.tag.is_some() => {
+            FieldType::StructArray(of) => format!("d.structs({flexible}, v, \"{name}\", {of}::read)"),
+            FieldType::Struct(of) if is_nullable && field.tag.is_some() => {
                 format!("if d.present_in_tag() {{ Some({of}::read(d, v)) }} else {{ None }}")
             }
-            Holds::Struct(of) if is_nullable => {
+            FieldType::Struct(of) if is_nullable => {
                 format!("if d.present({nullable}, \"{name}\") {{ Some({of}::read(d, v)) }} else {{ None }}")
             }
-            Holds::Struct(of) => format!("{of}::read(d, v)"),
+            FieldType::Struct(of) => format!("{of}::read(d, v)"),
         }
     }
 
@@ -298,10 +298,10 @@ impl Emitter<'_> {
         let is_nullable = !field.nullable.is_empty();
         let option = if is_nullable { format!("{place}.as_ref()") } else { format!("Some(&{place})") };
         match &field.holds {
-            Holds::Scalar(Scalar::Records) => {
+            FieldType::Scalar(Scalar::Records) => {
                 format!("e.records({flexible}, {nullable}, {place}.as_ref(), \"{name}\");")
             }
-            Holds::Scalar(scalar @ (Scalar::String | Scalar::Bytes)) => {
+            FieldType::Scalar(scalar @ (Scalar::String | Scalar::Bytes)) => {
                 let method = method(*scalar);
                 if is_nullable {
                     format!("e.{method}_opt({flexible}, {nullable}, {option}, \"{name}\");")
@@ -310,22 +310,22 @@ impl Emitter<'_> {
                 }
             }
             // The throttle time may be raised once the size of the message is known.
-            Holds::Scalar(_) if field.name == "ThrottleTimeMs" => format!("e.throttle_time_ms({place});"),
-            Holds::Scalar(scalar) => format!("e.{}({place});", method(*scalar)),
-            Holds::ScalarArray(scalar) => {
+            FieldType::Scalar(_) if field.name == "ThrottleTimeMs" => format!("e.throttle_time_ms({place});"),
+            FieldType::Scalar(scalar) => format!("e.{}({place});", method(*scalar)),
+            FieldType::ScalarArray(scalar) => {
                 format!("e.{}s({flexible}, {nullable}, {option}, \"{name}\");", method(*scalar))
             }
-            Holds::StructArray(of) if is_nullable => {
+            FieldType::StructArray(of) if is_nullable => {
                 format!("e.structs_opt({flexible}, {nullable}, v, {option}, \"{name}\", {of}::write);")
             }
-            Holds::StructArray(of) => format!("e.structs({flexible}, v, &{place}, {of}::write);"),
-            Holds::Struct(_) if is_nullable && field.tag.is_some() => format!(
+            FieldType::StructArray(of) => format!("e.structs({flexible}, v, &{place}, {of}::write);"),
+            FieldType::Struct(_) if is_nullable && field.tag.is_some() => format!(
                 "e.present_in_tag({place}.is_some()); if let Some(inner) = &{place} {{ inner.write(e, v); }}"
             ),
-            Holds::Struct(_) if is_nullable => format!(
+            FieldType::Struct(_) if is_nullable => format!(
                 "e.present({place}.is_some(), {nullable}, \"{name}\"); if let Some(inner) = &{place} {{ inner.write(e, v); }}"
             ),
-            Holds::Struct(_) => format!("{place}.write(e, v);"),
+            FieldType::Struct(_) => format!("{place}.write(e, v);"),
         }
     }
 
@@ -444,48 +444,48 @@ fn scalar_type(scalar: Scalar) -> &'static str {
 
 fn rust_type(field: &Field) -> String {
     let plain = match &field.holds {
-        Holds::Scalar(scalar) => scalar_type(*scalar).to_owned(),
-        Holds::ScalarArray(scalar) => format!("Vec<{}>", scalar_type(*scalar)),
-        Holds::Struct(name) => name.clone(),
-        Holds::StructArray(name) => format!("Vec<{name}>"),
+        FieldType::Scalar(scalar) => scalar_type(*scalar).to_owned(),
+        FieldType::ScalarArray(scalar) => format!("Vec<{}>", scalar_type(*scalar)),
+        FieldType::Struct(name) => name.clone(),
+        FieldType::StructArray(name) => format!("Vec<{name}>"),
     };
-    let is_records = field.holds == Holds::Scalar(Scalar::Records);
+    let is_records = field.holds == FieldType::Scalar(Scalar::Records);
     if is_records || !field.nullable.is_empty() { format!("Option<{plain}>") } else { plain }
 }
 
-fn schema_type(holds: &Holds) -> String {
+fn schema_type(holds: &FieldType) -> String {
     let scalar_type = |scalar: Scalar| format!("Type::{}", camel_upper(method(scalar)));
     let struct_type = |name: &str| format!("Type::Struct({})", table_name(name));
     match holds {
-        Holds::Scalar(scalar) => scalar_type(*scalar),
-        Holds::ScalarArray(scalar) => format!("Type::Array(&{})", scalar_type(*scalar)),
-        Holds::Struct(name) => struct_type(name),
-        Holds::StructArray(name) => format!("Type::Array(&{})", struct_type(name)),
+        FieldType::Scalar(scalar) => scalar_type(*scalar),
+        FieldType::ScalarArray(scalar) => format!("Type::Array(&{})", scalar_type(*scalar)),
+        FieldType::Struct(name) => struct_type(name),
+        FieldType::StructArray(name) => format!("Type::Array(&{})", struct_type(name)),
     }
 }
 
 /// Kafka's default. A nullable field defaults to null only if the table says so, and otherwise to empty.
 fn default(field: &Field) -> String {
     let value = field.default.as_deref();
-    if field.holds == Holds::Scalar(Scalar::Records) || value == Some("null") {
+    if field.holds == FieldType::Scalar(Scalar::Records) || value == Some("null") {
         return "None".to_owned();
     }
     let plain = match (&field.holds, value) {
-        (Holds::Scalar(Scalar::Bool), value) => value.unwrap_or("false").to_owned(),
-        (Holds::Scalar(Scalar::Float64), value) => format!("{}.0", value.unwrap_or("0")),
-        (Holds::Scalar(Scalar::Uuid), _) => "Uuid::ZERO".to_owned(),
-        (Holds::Scalar(Scalar::String), None | Some("\"\"")) => "Str::empty()".to_owned(),
-        (Holds::Scalar(Scalar::String), Some(text)) => format!("Str::from_static({text})"),
-        (Holds::Scalar(Scalar::Bytes), _) => "Bytes::new()".to_owned(),
-        (Holds::Scalar(_), value) => value.unwrap_or("0").to_owned(),
-        (Holds::ScalarArray(_) | Holds::StructArray(_), _) => "Vec::new()".to_owned(),
-        (Holds::Struct(name), _) => format!("{name}::default()"),
+        (FieldType::Scalar(Scalar::Bool), value) => value.unwrap_or("false").to_owned(),
+        (FieldType::Scalar(Scalar::Float64), value) => format!("{}.0", value.unwrap_or("0")),
+        (FieldType::Scalar(Scalar::Uuid), _) => "Uuid::ZERO".to_owned(),
+        (FieldType::Scalar(Scalar::String), None | Some("\"\"")) => "Str::empty()".to_owned(),
+        (FieldType::Scalar(Scalar::String), Some(text)) => format!("Str::from_static({text})"),
+        (FieldType::Scalar(Scalar::Bytes), _) => "Bytes::new()".to_owned(),
+        (FieldType::Scalar(_), value) => value.unwrap_or("0").to_owned(),
+        (FieldType::ScalarArray(_) | FieldType::StructArray(_), _) => "Vec::new()".to_owned(),
+        (FieldType::Struct(name), _) => format!("{name}::default()"),
     };
     if field.nullable.is_empty() { plain } else { format!("Some({plain})") }
 }
 
 fn has_rust_default(field: &Field) -> bool {
-    let is_option = !field.nullable.is_empty() || field.holds == Holds::Scalar(Scalar::Records);
+    let is_option = !field.nullable.is_empty() || field.holds == FieldType::Scalar(Scalar::Records);
     match default(field).as_str() {
         "None" => true,
         "0" | "false" | "0.0" | "Uuid::ZERO" | "Str::empty()" | "Bytes::new()" | "Vec::new()" => !is_option,

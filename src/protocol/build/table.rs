@@ -87,14 +87,14 @@ impl Scalar {
 }
 
 #[derive(Clone, PartialEq)]
-pub enum Holds {
+pub enum FieldType {
     Scalar(Scalar),
     Struct(String),
     ScalarArray(Scalar),
     StructArray(String),
 }
 
-impl Holds {
+impl FieldType {
     fn parse(text: &str) -> Option<Self> {
         let (array, element) = match text.strip_prefix("[]") {
             Some(element) => (true, element),
@@ -123,7 +123,7 @@ impl Holds {
 #[derive(Clone, PartialEq)]
 pub struct Field {
     pub name: String,
-    pub holds: Holds,
+    pub holds: FieldType,
     /// Limited to the message's versions. A field with none of them is dropped.
     pub versions: Versions,
     /// Within `versions`.
@@ -299,7 +299,7 @@ fn parse_field(words: &[&str], message: Versions) -> Result<Field, String> {
     let [name, holds, versions, attributes @ ..] = words else {
         return Err("a field is NAME TYPE VERSIONS".to_owned());
     };
-    let holds = Holds::parse(holds).ok_or_else(|| format!("unknown type {holds}"))?;
+    let holds = FieldType::parse(holds).ok_or_else(|| format!("unknown type {holds}"))?;
     let parse = |text: &str| Versions::parse(text).ok_or_else(|| format!("invalid versions {text}"));
     let versions = parse(versions)?.and(message);
     let mut field = Field {

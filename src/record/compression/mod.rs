@@ -149,21 +149,21 @@ const ZSTD_WINDOW_LOG_MOST: u32 = 27;
 
 /// The limit against decompression bombs: the larger of a fixed size and a ratio.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct InflateLimits {
+pub struct DecompressionLimits {
     /// Always allowed, in bytes.
     pub floor_bytes: u64,
     /// Allowed per compressed byte.
     pub ratio: u64,
 }
 
-impl Default for InflateLimits {
+impl Default for DecompressionLimits {
     /// 64 MiB, or 100 times the compressed size if that is more.
     fn default() -> Self {
         Self { floor_bytes: 64 << 20, ratio: 100 }
     }
 }
 
-impl InflateLimits {
+impl DecompressionLimits {
     /// The limit for `compressed` input bytes.
     #[must_use]
     pub fn cap_bytes(&self, compressed: usize) -> u64 {
@@ -196,7 +196,7 @@ impl Scratch {
         &'s mut self,
         codec: Codec,
         compressed: &'s [u8],
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
     ) -> Result<Window<'s>, BatchError> {
         let decompressor = Decompressor::new(codec, compressed, limits, &mut self.decoders)?;
         Ok(Window::new(decompressor, &mut self.window))
@@ -237,7 +237,7 @@ impl<'s> Decompressor<'s> {
     fn new(
         codec: Codec,
         compressed: &'s [u8],
-        limits: &InflateLimits,
+        limits: &DecompressionLimits,
         decoders: &'s mut Decoders,
     ) -> Result<Self, BatchError> {
         let cap = limits.cap_bytes(compressed.len());
@@ -266,7 +266,7 @@ impl<'s> Decompressor<'s> {
         }?;
         self.produced += count as u64;
         if self.produced > self.cap {
-            return Err(BatchError::InflatesTooFar { codec: self.codec, limit: self.cap });
+            return Err(BatchError::DecompressedTooLarge { codec: self.codec, limit: self.cap });
         }
         Ok(count)
     }
@@ -313,10 +313,10 @@ impl SpillBuffer {
 }
 
 /// Decompresses into one buffer, which grows with the actual output. Fails if the input is corrupt or exceeds `limits`.
-pub fn inflate_to_vec(
+pub fn decompress_to_vec(
     codec: Codec,
     compressed: &[u8],
-    limits: &InflateLimits,
+    limits: &DecompressionLimits,
     scratch: &mut Scratch,
 ) -> Result<Vec<u8>, BatchError> {
     if codec == Codec::None {
@@ -335,9 +335,9 @@ pub fn inflate_to_vec(
 pub(super) fn decompress_to_bytes(
     codec: Codec,
     compressed: &[u8],
-    limits: &InflateLimits,
+    limits: &DecompressionLimits,
 ) -> Result<Bytes, BatchError> {
-    inflate_to_vec(codec, compressed, limits, &mut Scratch::new()).map(Bytes::from)
+    decompress_to_vec(codec, compressed, limits, &mut Scratch::new()).map(Bytes::from)
 }
 
 #[cfg(test)]

@@ -87,7 +87,7 @@ impl<'s> Stream<'s> {
     fn inflated_len(&self, block: &[u8]) -> Result<usize, BatchError> {
         let len = snap::raw::decompress_len(block).map_err(|e| Codec::Snappy.corrupt(e.to_string()))?;
         if len as u64 > self.cap {
-            return Err(BatchError::InflatesTooFar { codec: Codec::Snappy, limit: self.cap });
+            return Err(BatchError::DecompressedTooLarge { codec: Codec::Snappy, limit: self.cap });
         }
         if len > block.len().saturating_mul(64).div_ceil(3) {
             return Err(Codec::Snappy.corrupt(format!("{} compressed bytes cannot hold {len}", block.len())));

@@ -9,7 +9,7 @@ fn all() -> impl Iterator<Item = Codec> {
 }
 
 fn inflate(codec: Codec, bytes: &[u8]) -> Result<Vec<u8>, BatchError> {
-    inflate_to_vec(codec, bytes, &InflateLimits::default(), &mut Scratch::new())
+    decompress_to_vec(codec, bytes, &DecompressionLimits::default(), &mut Scratch::new())
 }
 
 fn sample(len: usize) -> Vec<u8> {
@@ -25,7 +25,7 @@ fn every_codec_round_trips_across_its_block_sizes() {
             let input = sample(len);
             let mut out = Vec::new();
             compressor.compress_into(&input, &mut out).unwrap();
-            let back = inflate_to_vec(codec, &out, &InflateLimits::default(), &mut scratch);
+            let back = decompress_to_vec(codec, &out, &DecompressionLimits::default(), &mut scratch);
             assert_eq!(back.as_deref(), Ok(&*input), "{codec} {len}");
         }
     }
@@ -82,12 +82,14 @@ fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocat
         }
         block.extend([rest as u8, 0]);
         let mut scratch = Scratch::new();
-        let bare = inflate_to_vec(Codec::Snappy, &block, &InflateLimits::default(), &mut scratch);
+        let bare = decompress_to_vec(Codec::Snappy, &block, &DecompressionLimits::default(), &mut scratch);
         assert!(bare.is_err());
         let mut framed = snappy::XERIAL_HEADER.to_vec();
         framed.extend((block.len() as u32).to_be_bytes());
         framed.extend(&block);
-        assert!(inflate_to_vec(Codec::Snappy, &framed, &InflateLimits::default(), &mut scratch).is_err());
+        assert!(
+            decompress_to_vec(Codec::Snappy, &framed, &DecompressionLimits::default(), &mut scratch).is_err()
+        );
         assert!(scratch.decoders.snappy.spill.block.len() < 1 << 10);
     }
     let mut framed = snappy::XERIAL_HEADER.to_vec();
@@ -100,7 +102,7 @@ fn cve_2023_34455_a_snappy_block_that_claims_gigabytes_is_refused_before_allocat
 
 #[test]
 fn limits_decompression_bombs_stop_at_the_cap() {
-    let limits = InflateLimits { floor_bytes: 1 << 20, ratio: 10 };
+    let limits = DecompressionLimits { floor_bytes: 1 << 20, ratio: 10 };
     let zeros = vec![0; 8 << 20];
     let mut scratch = Scratch::new();
     for codec in all() {
@@ -108,8 +110,8 @@ fn limits_decompression_bombs_stop_at_the_cap() {
         let cap = limits.cap_bytes(bomb.len());
         assert!(cap < 8 << 20, "{codec} is too big for a bomb: {}", bomb.len());
         assert_eq!(
-            inflate_to_vec(codec, &bomb, &limits, &mut scratch),
-            Err(BatchError::InflatesTooFar { codec, limit: cap })
+            decompress_to_vec(codec, &bomb, &limits, &mut scratch),
+            Err(BatchError::DecompressedTooLarge { codec, limit: cap })
         );
     }
     assert!(scratch.window.capacity() <= 1 << 20, "the window stays small");
@@ -120,8 +122,8 @@ fn limits_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
     // Magic, a descriptor without content size, a window of 2^31 bytes, and of 2^27.
     let frame = |exponent: u8| [0x28, 0xb5, 0x2f, 0xfd, 0x00, (exponent - 10) << 3, 1, 0, 0];
     let refused = |exponent, floor_bytes| {
-        let limits = InflateLimits { floor_bytes, ratio: 0 };
-        inflate_to_vec(Codec::Zstd, &frame(exponent), &limits, &mut Scratch::new()).is_err()
+        let limits = DecompressionLimits { floor_bytes, ratio: 0 };
+        decompress_to_vec(Codec::Zstd, &frame(exponent), &limits, &mut Scratch::new()).is_err()
     };
     assert!(refused(31, 64 << 20) && refused(28, 64 << 20) && !refused(27, 64 << 20));
     assert!(refused(22, 1 << 20) && !refused(21, 1 << 20));
@@ -130,8 +132,9 @@ fn limits_a_zstd_frame_may_not_ask_for_a_window_beyond_the_limits() {
 #[test]
 fn limits_pieces_that_end_early_or_go_on_are_broken() {
     let mut scratch = Scratch::new();
-    let mut refused =
-        |codec, piece: &[u8]| inflate_to_vec(codec, piece, &InflateLimits::default(), &mut scratch).is_err();
+    let mut refused = |codec, piece: &[u8]| {
+        decompress_to_vec(codec, piece, &DecompressionLimits::default(), &mut scratch).is_err()
+    };
     for codec in all() {
         let whole = compress(codec.into(), &sample(400)).unwrap();
         // Snappy's framing has no end mark: a stream truncated between two blocks is still valid.
@@ -155,7 +158,7 @@ fn linked_lz4_blocks_are_rejected() {
 #[test]
 fn a_window_grows_only_with_actual_output_and_shrinks_back() {
     let mut scratch = Scratch::new();
-    let limits = InflateLimits::default();
+    let limits = DecompressionLimits::default();
     let piece = compress(Codec::Zstd.into(), &sample(3 << 20)).unwrap();
     let mut window = scratch.window(Codec::Zstd, &piece, &limits).unwrap();
     assert!(window.hold(3 << 20).unwrap());

@@ -16,7 +16,8 @@ use std::mem::MaybeUninit;
 use std::os::fd::{BorrowedFd, OwnedFd};
 
 use klamm_config::{
-    ClientAuth, KeyStore, ListenerTls, Password, ServerCheck, Source, TlsSettings, TlsVersion, TrustStore,
+    ClientAuth, KeyStore, ListenerTls, Password, ServerVerification, Source, TlsSettings, TlsVersion,
+    TrustStore,
 };
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
@@ -99,7 +100,7 @@ impl InlineTls {
             allows_tls_1_2: versions.contains(&TlsVersion::V1_2),
             allows_tls_1_3: versions.contains(&TlsVersion::V1_3),
             cipher_suites: cipher_suites.clone(),
-            checks_host_names: *server_check == ServerCheck::Name,
+            checks_host_names: *server_check == ServerVerification::Name,
             requires_client_certificate: match tls.client_auth {
                 ClientAuth::None => None,
                 ClientAuth::Requested => Some(false),
@@ -124,7 +125,11 @@ impl InlineTls {
                     .filter_map(|(allowed, version)| allowed.then_some(version))
                     .collect(),
                 cipher_suites: self.cipher_suites,
-                server_check: if self.checks_host_names { ServerCheck::Name } else { ServerCheck::Authority },
+                server_check: if self.checks_host_names {
+                    ServerVerification::Name
+                } else {
+                    ServerVerification::Authority
+                },
             },
             client_auth: match self.requires_client_certificate {
                 None => ClientAuth::None,

@@ -14,17 +14,17 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use klamm_config::{MessageTimestampType, TopicConfig};
 use klamm_metadata::PartitionRegistration;
-use klamm_record::{TimestampType, WalkRules};
+use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
+use super::context::ReplicaContext;
 use super::flushes::FlushState;
-use super::leader::{Leader, Terms};
+use super::leader::{IsrParams, Leader};
 use super::role::{Following, Locked, PartitionState, Role, offsets_of};
 use super::settings::compression_of;
-use super::surroundings::Surroundings;
 use super::traffic::Traffic;
 use super::waiters::{Waiter, Waiters};
 
@@ -40,10 +40,10 @@ pub enum PartitionError {
     NotLeader,
     /// The ISR is too small for acks=all. Nothing was appended.
     #[error("{in_sync} replicas are in sync, fewer than min.insync.replicas={min}")]
-    TooFewInSync { in_sync: usize, min: i32 },
+    NotEnoughReplicas { in_sync: usize, min: i32 },
     /// The ISR shrank below the minimum after an acks=all append.
     #[error("the record was appended, but too few replicas are in sync now")]
-    TooFewAfterAppend,
+    NotEnoughReplicasAfterAppend,
     #[error("the topic has been deleted")]
     Deleted,
     #[error("the log directory of the partition is offline")]
@@ -172,7 +172,7 @@ const DELETED: u8 = 2;
 #[derive(Debug)]
 pub struct Partition {
     this: Weak<Self>,
-    surroundings: Arc<Surroundings>,
+    context: Arc<ReplicaContext>,
     id: TopicPartition,
     topic_id: Uuid,
     leader_epoch: AtomicI32,
@@ -201,7 +201,7 @@ impl Partition {
     pub fn new(
         id: TopicPartition,
         topic_id: Uuid,
-        surroundings: Arc<Surroundings>,
+        context: Arc<ReplicaContext>,
         config: Arc<TopicConfig>,
         log: Log,
     ) -> Arc<Self> {
@@ -209,7 +209,7 @@ impl Partition {
         let role = Role::Follower(Following { leader: BrokerId::NONE, epoch: LeaderEpoch::UNKNOWN });
         Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
-            surroundings,
+            context,
             id,
             topic_id,
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
@@ -242,19 +242,19 @@ impl Partition {
 
     /// Applies the partition's metadata, and returns whether the leader epoch changed. An older registration is
     /// ignored.
-    pub fn assume(&self, registration: &PartitionRegistration) -> bool {
+    pub fn become_leader_or_follower(&self, registration: &PartitionRegistration) -> bool {
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
-        let (node, epoch) = (self.surroundings.node(), registration.epoch());
+        let (node, epoch) = (self.context.node(), registration.epoch());
         let is_new = epoch > self.leader_epoch();
         if is_new && registration.leader_id() == node {
             self.make_leader(&mut locked, registration);
         } else if is_new {
             locked.role = Role::Follower(Following { leader: registration.leader_id(), epoch });
         } else if let Role::Leader(leader) = &mut locked.role {
-            leader.follow(registration, self.surroundings.now_ms());
+            leader.follow(registration, self.context.now_ms());
         }
-        self.surroundings.isr_changes().note(in_sync_before, locked.in_sync());
+        self.context.isr_changes().note(in_sync_before, locked.in_sync());
         self.leader_epoch.store(epoch.max(self.leader_epoch()).0, Ordering::Release);
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
@@ -272,7 +272,7 @@ impl Partition {
     fn make_leader(&self, locked: &mut PartitionState, registration: &PartitionRegistration) {
         let end = locked.log.log_end_offset();
         locked.log.assign_epoch_start(registration.epoch(), end);
-        let leader = Leader::new(self.surroundings.node().0, registration, end, self.surroundings.now_ms());
+        let leader = Leader::new(self.context.node().0, registration, end, self.context.now_ms());
         if leader.is_alone() {
             // Without other replicas, everything recovered after a shutdown is committed.
             locked.log.advance_high_watermark(end);
@@ -280,12 +280,12 @@ impl Partition {
         locked.role = Role::Leader(leader);
     }
 
-    pub(super) fn surroundings(&self) -> &Surroundings {
-        &self.surroundings
+    pub(super) fn context(&self) -> &ReplicaContext {
+        &self.context
     }
 
-    pub(super) fn isr_params(&self) -> Terms {
-        self.surroundings.isr_params(self.config.load().min_insync_replicas)
+    pub(super) fn isr_params(&self) -> IsrParams {
+        self.context.isr_params(self.config.load().min_insync_replicas)
     }
 
     /// Advances a leader's high watermark as far as possible, and returns whether it moved. A follower's advances only
@@ -296,7 +296,7 @@ impl Partition {
             locked.log.visible_end_offset()
         } else {
             let offsets = offsets_of(&locked.log);
-            leader.high_watermark(&offsets, &self.isr_params(), &|id| self.surroundings.broker_state(id))
+            leader.high_watermark(&offsets, &self.isr_params(), &|id| self.context.broker_status(id))
         };
         locked.log.advance_high_watermark(end)
     }
@@ -358,9 +358,9 @@ impl Partition {
 
     /// The rules for validating a produced batch.
     #[must_use]
-    pub fn walk_rules(&self, now_ms: i64) -> WalkRules {
+    pub fn validation_rules(&self, now_ms: i64) -> ValidationRules {
         let config = self.config.load();
-        WalkRules {
+        ValidationRules {
             now_ms,
             timestamp_type: match config.message_timestamp_type {
                 MessageTimestampType::CreateTime => TimestampType::CreateTime,
@@ -372,7 +372,7 @@ impl Partition {
             compression: compression_of(config.compression_type),
             batch_bytes_max: config.max_message_bytes as usize,
             record_bytes_max: config.max_decompressed_message_bytes.into(),
-            ..WalkRules::default()
+            ..ValidationRules::default()
         }
     }
 
@@ -387,17 +387,17 @@ impl Partition {
     }
 
     /// Reads the log regardless of the partition's state, for checkpoints and metrics.
-    pub fn look<T>(&self, look: impl FnOnce(&Log) -> T) -> T {
-        look(&self.lock().log)
+    pub fn peek_log<T>(&self, peek_log: impl FnOnce(&Log) -> T) -> T {
+        peek_log(&self.lock().log)
     }
 
     /// Modifies the log regardless of the partition's state.
-    pub fn with_log_anyway<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
+    pub fn with_log_unchecked<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
         action(&mut self.lock().log)
     }
 
     /// Modifies the log while no flush is in progress, to close it or rename its directory.
-    pub fn with_log_alone<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
+    pub fn with_log_exclusive<T>(&self, action: impl FnOnce(&mut Log) -> T) -> T {
         let _no_flush = self.flushing.lock();
         action(&mut self.lock().log)
     }
@@ -463,7 +463,7 @@ impl Partition {
     /// Queues the log for a flusher thread.
     pub fn flush_soon(&self) {
         if self.flush_state.request() {
-            self.surroundings.flushes().put(Weak::clone(&self.this));
+            self.context.flushes().put(Weak::clone(&self.this));
         }
     }
 
@@ -474,7 +474,7 @@ impl Partition {
         self.flush_state.begin();
         let synced = self.sync();
         if self.flush_state.end() {
-            self.surroundings.flushes().put(Weak::clone(&self.this));
+            self.context.flushes().put(Weak::clone(&self.this));
         }
         synced
     }

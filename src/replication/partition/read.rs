@@ -21,7 +21,7 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         }
         let outcome = read_log(&locked.log, spec, start, end(&locked.log));
-        locked.spare_files();
+        locked.limit_open_files();
         outcome
     }
 

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Map, Value};
 
 use crate::jwks::Jwks;
-use crate::{Refused, Secret};
+use crate::{AuthenticationError, Secret};
 
 /// Far above the size of any real token.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
@@ -55,8 +55,8 @@ struct Token<'a> {
     signature: Vec<u8>,
 }
 
-fn malformed(what: impl fmt::Display) -> Refused {
-    Refused::new(format!("malformed token: {what}"))
+fn malformed(what: impl fmt::Display) -> AuthenticationError {
+    AuthenticationError::new(format!("malformed token: {what}"))
 }
 
 /// A claim's value for a log line: escaped and shortened, because the client chose it.
@@ -65,7 +65,7 @@ fn quoted(claim: &str) -> String {
 }
 
 impl<'a> Token<'a> {
-    fn read(token: &'a str) -> Result<Self, Refused> {
+    fn read(token: &'a str) -> Result<Self, AuthenticationError> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(malformed("it is too long"));
         }
@@ -86,7 +86,7 @@ impl<'a> Token<'a> {
         })
     }
 
-    fn algorithm(&self) -> Result<&str, Refused> {
+    fn algorithm(&self) -> Result<&str, AuthenticationError> {
         if self.header.contains_key("crit") {
             return Err(malformed("it has critical header extensions (crit), which klamm does not support"));
         }
@@ -97,7 +97,7 @@ impl<'a> Token<'a> {
     }
 
     /// A timestamp claim, in milliseconds since the Unix epoch.
-    fn time(&self, claim: &str) -> Result<Option<i64>, Refused> {
+    fn time(&self, claim: &str) -> Result<Option<i64>, AuthenticationError> {
         let Some(value) = self.claims.get(claim) else { return Ok(None) };
         let seconds = value.as_f64().filter(|seconds| *seconds >= 0.0);
         let seconds = seconds.ok_or_else(|| malformed(format!("its {claim} claim is not a timestamp")))?;
@@ -105,7 +105,7 @@ impl<'a> Token<'a> {
     }
 
     /// A claim that is a string or a list of strings.
-    fn texts(&self, claim: &str) -> Result<Vec<&str>, Refused> {
+    fn texts(&self, claim: &str) -> Result<Vec<&str>, AuthenticationError> {
         let wrong = || malformed(format!("its {claim} claim is not a string or a list of strings"));
         match self.claims.get(claim) {
             None | Some(Value::Null) => Ok(Vec::new()),
@@ -115,34 +115,38 @@ impl<'a> Token<'a> {
         }
     }
 
-    fn check(&self, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
+    fn check(&self, rules: &Rules, now_ms: i64) -> Result<Accepted, AuthenticationError> {
         let skew = rules.clock_skew_ms;
         let expires_ms = self.time("exp")?.ok_or_else(|| malformed("it has no exp claim"))?;
         if expires_ms <= now_ms.saturating_sub(skew) {
-            return Err(Refused::new("token has expired (exp)"));
+            return Err(AuthenticationError::new("token has expired (exp)"));
         }
         if self.time("nbf")?.is_some_and(|from| from > now_ms.saturating_add(skew)) {
-            return Err(Refused::new("token is not yet valid (nbf)"));
+            return Err(AuthenticationError::new("token is not yet valid (nbf)"));
         }
         let issuer = self.claims.get("iss").and_then(Value::as_str);
         if let Some(expected) = &rules.issuer
             && issuer != Some(expected)
         {
             let issuer = issuer.map_or_else(|| "(none)".to_owned(), quoted);
-            return Err(Refused::new(format!("unexpected issuer {issuer}, expected {expected:?}")));
+            return Err(AuthenticationError::new(format!(
+                "unexpected issuer {issuer}, expected {expected:?}"
+            )));
         }
         let audiences = self.texts("aud")?;
         let is_match = |audience: &String| audiences.contains(&audience.as_str());
         if !rules.audiences.is_empty() && !rules.audiences.iter().any(is_match) {
             let (found, expected) = (quoted(&audiences.join(",")), rules.audiences.join(","));
-            return Err(Refused::new(format!("unexpected audience {found}, expected one of {expected:?}")));
+            return Err(AuthenticationError::new(format!(
+                "unexpected audience {found}, expected one of {expected:?}"
+            )));
         }
         // A scope string may contain several space-separated scopes.
         let scopes = self.texts(&rules.scope_claim)?;
         let scopes: Vec<&str> = scopes.into_iter().flat_map(str::split_whitespace).collect();
         let missing = rules.required_scopes.iter().find(|wanted| !scopes.contains(&wanted.as_str()));
         if let Some(missing) = missing {
-            return Err(Refused::new(format!("token lacks the required scope {missing:?}")));
+            return Err(AuthenticationError::new(format!("token lacks the required scope {missing:?}")));
         }
         let subject = self.claims.get(&rules.subject_claim).and_then(Value::as_str).map(str::trim);
         match subject {
@@ -159,7 +163,12 @@ pub fn key_id(token: &Secret) -> Option<String> {
 }
 
 /// Validates a token's signature against `keys`, and its claims against `rules`.
-pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
+pub fn check_signed(
+    token: &Secret,
+    keys: &Jwks,
+    rules: &Rules,
+    now_ms: i64,
+) -> Result<Accepted, AuthenticationError> {
     let token = Token::read(token.reveal())?;
     let id = token.header.get("kid").and_then(Value::as_str);
     keys.check(token.algorithm()?, id, token.signing_input, &token.signature)?;
@@ -170,10 +179,12 @@ pub fn check_signed(token: &Secret, keys: &Jwks, rules: &Rules, now_ms: i64) -> 
 }
 
 /// Validates the claims of an unsigned token, which anyone can forge. For tests, as in Kafka. Rejects signed tokens.
-pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Accepted, Refused> {
+pub fn check_unsecured(token: &Secret, rules: &Rules, now_ms: i64) -> Result<Accepted, AuthenticationError> {
     let token = Token::read(token.reveal())?;
     if token.algorithm()? != "none" || !token.signature.is_empty() {
-        return Err(Refused::new("token is signed, but no JWKS endpoint is configured to verify it"));
+        return Err(AuthenticationError::new(
+            "token is signed, but no JWKS endpoint is configured to verify it",
+        ));
     }
     token.check(rules, now_ms)
 }

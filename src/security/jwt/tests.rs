@@ -134,8 +134,8 @@ fn a_token_is_valid_only_if_every_claim_is() {
         (json!({ "sub": 7 }), "sub"),
         (json!({ "scope": 7 }), "scope"),
     ] {
-        let refused = validate(header.clone(), changes.clone()).unwrap_err();
-        assert!(refused.0.contains(why), "{changes}: {refused}");
+        let error = validate(header.clone(), changes.clone()).unwrap_err();
+        assert!(error.0.contains(why), "{changes}: {error}");
     }
     for header in [
         json!({ "alg": "none" }),

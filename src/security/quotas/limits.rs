@@ -23,7 +23,7 @@ pub type Settings = BTreeMap<Entity, BTreeMap<String, f64>>;
 
 /// A client's effective quota. Clients with the same `user` and `client_id` here share it.
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub struct Share<'a> {
+pub struct ResolvedQuota<'a> {
     /// Per second.
     pub rate: f64,
     pub user: Option<&'a str>,
@@ -65,10 +65,10 @@ impl Clients {
         }
     }
 
-    fn find<'a>(&self, user: Option<&'a str>, client_id: &'a str) -> Option<Share<'a>> {
+    fn find<'a>(&self, user: Option<&'a str>, client_id: &'a str) -> Option<ResolvedQuota<'a>> {
         let own = self.client_ids.get(client_id).copied().or(self.default_client_id);
-        let own = own.map(|rate| Share { rate, user, client_id: Some(client_id) });
-        own.or_else(|| self.no_client_id.map(|rate| Share { rate, user, client_id: None }))
+        let own = own.map(|rate| ResolvedQuota { rate, user, client_id: Some(client_id) });
+        own.or_else(|| self.no_client_id.map(|rate| ResolvedQuota { rate, user, client_id: None }))
     }
 }
 
@@ -84,7 +84,7 @@ impl Limits {
                 continue;
             }
             for (name, rate) in quotas {
-                let Some(quota) = Quota::from_name(name).filter(|quota| !quota.is_of_addresses()) else {
+                let Some(quota) = Quota::from_name(name).filter(|quota| !quota.is_per_ip()) else {
                     continue;
                 };
                 let levels = limits.by_quota.entry(quota).or_default();
@@ -112,7 +112,7 @@ impl Limits {
 
     /// A client without a client id has the empty one, to which the defaults also apply.
     #[must_use]
-    pub fn find<'a>(&self, quota: Quota, user: &'a str, client_id: &'a str) -> Option<Share<'a>> {
+    pub fn find<'a>(&self, quota: Quota, user: &'a str, client_id: &'a str) -> Option<ResolvedQuota<'a>> {
         let levels = self.by_quota.get(&quota)?;
         let own = levels.users.get(user).and_then(|clients| clients.find(Some(user), client_id));
         own.or_else(|| levels.default_user.find(Some(user), client_id))
@@ -160,7 +160,7 @@ mod tests {
                     .clone()
                     .map(|(level, (user, client_id, _))| (entity(user, client_id), f64::from(level))),
             );
-            let expected = chosen.map(|(level, (.., (by_user, by_client)))| Share {
+            let expected = chosen.map(|(level, (.., (by_user, by_client)))| ResolvedQuota {
                 rate: f64::from(level),
                 user: by_user.then_some("anna"),
                 client_id: by_client.then_some("app"),

@@ -7,8 +7,8 @@ mod usage;
 
 pub use addresses::AddressRates;
 pub use bucket::{Bucket, Refill};
-pub use limits::{Entity, Limits, Settings, Share};
-pub use usage::Shares;
+pub use limits::{Entity, Limits, ResolvedQuota, Settings};
+pub use usage::QuotaUsage;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Quota {
@@ -51,7 +51,7 @@ impl Quota {
     }
 
     #[must_use]
-    pub fn is_of_addresses(self) -> bool {
+    pub fn is_per_ip(self) -> bool {
         self == Self::ConnectionCreationRate
     }
 

@@ -3,25 +3,25 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
-use super::{Quota, Share};
+use super::{Quota, ResolvedQuota};
 
 /// A `T` per quota and entity. Keyed by a hash, because a client chooses its own id, of any length.
 #[derive(Debug)]
-pub struct Shares<T> {
+pub struct QuotaUsage<T> {
     hasher: RandomState,
     found: HashMap<u64, T>,
     swept_ms: i64,
 }
 
-impl<T> Default for Shares<T> {
+impl<T> Default for QuotaUsage<T> {
     fn default() -> Self {
         Self { hasher: RandomState::new(), found: HashMap::new(), swept_ms: 0 }
     }
 }
 
-impl<T> Shares<T> {
+impl<T> QuotaUsage<T> {
     /// The entry for this quota and entity, created with `new` if it is missing.
-    pub fn of(&mut self, quota: Quota, share: &Share<'_>, new: impl FnOnce() -> T) -> &mut T {
+    pub fn of(&mut self, quota: Quota, share: &ResolvedQuota<'_>, new: impl FnOnce() -> T) -> &mut T {
         let hash = self.hasher.hash_one((quota, share.user, share.client_id));
         self.found.entry(hash).or_insert_with(new)
     }
@@ -52,10 +52,10 @@ mod tests {
 
     #[test]
     fn idle_entries_are_swept_periodically() {
-        let mut shares = Shares::default();
+        let mut shares = QuotaUsage::default();
         for id in 0..1_000_i64 {
             let name = id.to_string();
-            let share = Share { rate: 1.0, user: None, client_id: Some(&name) };
+            let share = ResolvedQuota { rate: 1.0, user: None, client_id: Some(&name) };
             *shares.of(Quota::ProducerByteRate, &share, || 0) += id;
             assert_eq!(*shares.of(Quota::ProducerByteRate, &share, || -1), id);
             assert_eq!(*shares.of(Quota::ConsumerByteRate, &share, || -1), -1, "each quota has its own");

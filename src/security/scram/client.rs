@@ -3,8 +3,8 @@
 use super::credential::{client_key, salted_password, server_key};
 use super::message::{attributes, decode, encode, escape, malformed, text};
 use super::{Hash, ITERATIONS, xor};
-use crate::secret::are_same;
-use crate::{Refused, Secret};
+use crate::secret::constant_time_eq;
+use crate::{AuthenticationError, Secret};
 
 /// Bounds the CPU time that a server can make the client spend.
 const ITERATIONS_MAX: u32 = 1_000_000;
@@ -32,7 +32,7 @@ impl Client {
     }
 
     /// The response to a server message; `None` once the server signature is verified.
-    pub fn answer(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, Refused> {
+    pub fn evaluate_challenge(&mut self, message: &[u8]) -> Result<Option<Vec<u8>>, AuthenticationError> {
         let message = text(message)?;
         match &self.expected {
             None => self.prove(message).map(Some),
@@ -40,28 +40,34 @@ impl Client {
                 let signature = match attributes(message)?[..] {
                     [("v", signature), ..] => signature,
                     [("e", why), ..] => {
-                        return Err(Refused::new(format!("the server rejected the authentication: {why}")));
+                        return Err(AuthenticationError::new(format!(
+                            "the server rejected the authentication: {why}"
+                        )));
                     }
                     _ => return Err(malformed()),
                 };
-                if are_same(&decode(signature)?, expected) {
+                if constant_time_eq(&decode(signature)?, expected) {
                     return Ok(None);
                 }
-                Err(Refused::new("invalid SCRAM server signature: the server does not know the credential"))
+                Err(AuthenticationError::new(
+                    "invalid SCRAM server signature: the server does not know the credential",
+                ))
             }
         }
     }
 
-    fn prove(&mut self, challenge: &str) -> Result<Vec<u8>, Refused> {
+    fn prove(&mut self, challenge: &str) -> Result<Vec<u8>, AuthenticationError> {
         let [("r", nonce), ("s", salt), ("i", iterations), ..] = attributes(challenge)?[..] else {
             return Err(malformed());
         };
         if !nonce.starts_with(&self.nonce) || nonce.len() == self.nonce.len() {
-            return Err(Refused::new("the server's SCRAM nonce does not extend the client's nonce"));
+            return Err(AuthenticationError::new(
+                "the server's SCRAM nonce does not extend the client's nonce",
+            ));
         }
         let iterations: u32 = iterations.parse().map_err(|_| malformed())?;
         if !(*ITERATIONS.start()..=ITERATIONS_MAX).contains(&iterations) {
-            return Err(Refused::new(format!(
+            return Err(AuthenticationError::new(format!(
                 "the server requested an unacceptable SCRAM iteration count: {iterations}"
             )));
         }

@@ -55,7 +55,7 @@ impl Credential {
     /// A mock credential for an unknown user. It resembles `another` user's, is the same each time and on every broker,
     /// and matches no password.
     #[must_use]
-    pub fn of_nobody(hash: Hash, user: &str, another: Option<&Self>) -> Self {
+    pub fn mock(hash: Hash, user: &str, another: Option<&Self>) -> Self {
         let (secret, salt_len, iterations) = match another {
             Some(another) => (another.server_key.as_slice(), another.salt.len(), another.iterations),
             None => (&[][..], 16, *super::ITERATIONS.start()),

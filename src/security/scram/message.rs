@@ -3,18 +3,18 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-use crate::Refused;
+use crate::AuthenticationError;
 
-pub(super) fn attributes(text: &str) -> Result<Vec<(&str, &str)>, Refused> {
+pub(super) fn attributes(text: &str) -> Result<Vec<(&str, &str)>, AuthenticationError> {
     let pairs = text.split(',').map(|part| part.split_once('=').filter(|(key, _)| !key.is_empty()));
     pairs.collect::<Option<_>>().ok_or_else(malformed)
 }
 
-pub(super) fn malformed() -> Refused {
-    Refused::new("malformed SCRAM message")
+pub(super) fn malformed() -> AuthenticationError {
+    AuthenticationError::new("malformed SCRAM message")
 }
 
-pub(super) fn text(message: &[u8]) -> Result<&str, Refused> {
+pub(super) fn text(message: &[u8]) -> Result<&str, AuthenticationError> {
     std::str::from_utf8(message).map_err(|_| malformed())
 }
 
@@ -22,7 +22,7 @@ pub(super) fn encode(bytes: &[u8]) -> String {
     STANDARD.encode(bytes)
 }
 
-pub(super) fn decode(text: &str) -> Result<Vec<u8>, Refused> {
+pub(super) fn decode(text: &str) -> Result<Vec<u8>, AuthenticationError> {
     STANDARD.decode(text).map_err(|_| malformed())
 }
 
@@ -30,7 +30,7 @@ pub(super) fn escape(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-pub(super) fn unescape(name: &str) -> Result<String, Refused> {
+pub(super) fn unescape(name: &str) -> Result<String, AuthenticationError> {
     let (mut plain, mut rest) = (String::new(), name);
     while let Some((before, after)) = rest.split_once('=') {
         let (escaped, behind) = after.split_at_checked(2).ok_or_else(malformed)?;

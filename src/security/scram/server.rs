@@ -2,8 +2,8 @@
 
 use super::message::{attributes, decode, encode, malformed, text, unescape};
 use super::{Credential, Hash, xor};
-use crate::Refused;
-use crate::secret::are_same;
+use crate::AuthenticationError;
+use crate::secret::constant_time_eq;
 
 /// A client's first message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,13 +19,13 @@ pub struct ClientFirst {
 
 impl ClientFirst {
     /// Rejects channel binding, and an authorization id other than the user name.
-    pub fn read(message: &[u8]) -> Result<Self, Refused> {
+    pub fn read(message: &[u8]) -> Result<Self, AuthenticationError> {
         let mut parts = text(message)?.splitn(3, ',');
         let (Some(binding), Some(authzid), Some(bare)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(malformed());
         };
         if !matches!(binding, "n" | "y") {
-            return Err(Refused::new(
+            return Err(AuthenticationError::new(
                 "the client requires SCRAM channel binding, which Kafka does not support",
             ));
         }
@@ -38,7 +38,7 @@ impl ClientFirst {
         if !authzid.is_empty() {
             let wanted = unescape(authzid.strip_prefix("a=").ok_or_else(malformed)?)?;
             if wanted != user {
-                return Err(Refused::new(format!(
+                return Err(AuthenticationError::new(format!(
                     "authorization id {wanted:?} differs from user name {user:?}"
                 )));
             }
@@ -70,7 +70,7 @@ impl Server {
     /// Builds the server-first message. For an unknown user, `credential` is a [`Credential::mock`] and `is_known` is
     /// false. `nonce` must be unique.
     #[must_use]
-    pub fn ask(
+    pub fn challenge(
         hash: Hash,
         first: ClientFirst,
         credential: Credential,
@@ -88,32 +88,34 @@ impl Server {
     }
 
     /// Verifies the client's proof and returns the server-final message.
-    pub fn check(self, message: &[u8]) -> Result<Vec<u8>, Refused> {
+    pub fn check(self, message: &[u8]) -> Result<Vec<u8>, AuthenticationError> {
         let (without_proof, proof) = text(message)?.rsplit_once(",p=").ok_or_else(malformed)?;
         let [("c", header), ("r", nonce), ..] = attributes(without_proof)?[..] else {
             return Err(malformed());
         };
         if decode(header)? != self.header.as_bytes() {
-            return Err(Refused::new(
+            return Err(AuthenticationError::new(
                 "the GS2 header in the client's final SCRAM message differs from its first",
             ));
         }
         // librdkafka before 2.6.1 sends the client nonce twice.
         let once = nonce.strip_prefix(&self.client_nonce).filter(|rest| rest.starts_with(&self.client_nonce));
-        if !are_same(once.unwrap_or(nonce).as_bytes(), self.nonce.as_bytes()) {
-            return Err(Refused::new("the nonce in the client's final SCRAM message does not match"));
+        if !constant_time_eq(once.unwrap_or(nonce).as_bytes(), self.nonce.as_bytes()) {
+            return Err(AuthenticationError::new(
+                "the nonce in the client's final SCRAM message does not match",
+            ));
         }
         let auth_message = format!("{},{without_proof}", self.auth_message);
         let signature = self.hash.hmac(&self.credential.stored_key, auth_message.as_bytes());
         let client_key = xor(&decode(proof)?, &signature);
-        let is_proved = are_same(&self.hash.of(&client_key), &self.credential.stored_key);
+        let is_proved = constant_time_eq(&self.hash.of(&client_key), &self.credential.stored_key);
         match (self.is_known, is_proved) {
             (true, true) => {
                 let signature = self.hash.hmac(&self.credential.server_key, auth_message.as_bytes());
                 Ok(format!("v={}", encode(&signature)).into_bytes())
             }
-            (true, false) => Err(Refused::new("invalid password")),
-            (false, _) => Err(Refused::new("unknown user")),
+            (true, false) => Err(AuthenticationError::new("invalid password")),
+            (false, _) => Err(AuthenticationError::new("unknown user")),
         }
     }
 }

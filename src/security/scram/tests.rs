@@ -3,7 +3,7 @@
 use super::credential::client_key;
 use super::message::encode;
 use super::*;
-use crate::{Refused, Secret};
+use crate::{AuthenticationError, Secret};
 
 const CLIENT_NONCE: &str = "rOprNGfwEbeRWgbNEkqO";
 const SERVER_NONCE: &str = "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0";
@@ -21,22 +21,22 @@ fn authenticate(
     user: &str,
     password: &str,
     credential: Option<&Credential>,
-) -> (Vec<String>, Result<(), Refused>) {
+) -> (Vec<String>, Result<(), AuthenticationError>) {
     let mut messages = Vec::new();
     let mut record = |message: &[u8]| messages.push(String::from_utf8(message.to_vec()).unwrap());
     let (mut client, first) = Client::begin(hash, user, Secret::new(password), false, CLIENT_NONCE);
     record(&first);
     let first = ClientFirst::read(&first).unwrap();
     assert_eq!((first.user.as_str(), first.by_token), (user, false));
-    let known = credential.cloned().unwrap_or_else(|| Credential::of_nobody(hash, user, None));
-    let (server, challenge) = Server::ask(hash, first, known, credential.is_some(), SERVER_NONCE);
+    let known = credential.cloned().unwrap_or_else(|| Credential::mock(hash, user, None));
+    let (server, challenge) = Server::challenge(hash, first, known, credential.is_some(), SERVER_NONCE);
     record(&challenge);
-    let proof = client.answer(&challenge).unwrap().unwrap();
+    let proof = client.evaluate_challenge(&challenge).unwrap().unwrap();
     record(&proof);
     let outcome = server.check(&proof).map(|signature| {
         record(&signature);
-        assert_eq!(client.answer(&signature), Ok(None));
-        assert!(client.answer(b"v=AAAA").is_err(), "a server that only pretends");
+        assert_eq!(client.evaluate_challenge(&signature), Ok(None));
+        assert!(client.evaluate_challenge(b"v=AAAA").is_err(), "a server that only pretends");
     });
     (messages, outcome)
 }
@@ -85,13 +85,13 @@ fn names_may_have_commas_and_equals_signs() {
 fn an_unknown_user_gets_a_challenge_like_a_known_one() {
     let credential = Credential::new(Hash::Sha256, "right", SALT, 8_192);
     let (messages, outcome) = authenticate(Hash::Sha256, "anna", "wrong", Some(&credential));
-    assert_eq!(outcome, Err(Refused::new("invalid password")));
+    assert_eq!(outcome, Err(AuthenticationError::new("invalid password")));
     let shape = |challenge: &str| challenge.split(',').map(str::len).collect::<Vec<_>>();
     let (unknown, outcome) = authenticate(Hash::Sha256, "nobody", "wrong", None);
-    assert_eq!(outcome, Err(Refused::new("unknown user")));
+    assert_eq!(outcome, Err(AuthenticationError::new("unknown user")));
     assert_eq!(shape(&messages[1]), shape(&unknown[1]));
 
-    let like = |user| Credential::of_nobody(Hash::Sha256, user, Some(&credential));
+    let like = |user| Credential::mock(Hash::Sha256, user, Some(&credential));
     assert_eq!((like("x").iterations, like("x").salt.len()), (8_192, SALT.len()));
     assert_eq!(like("x"), like("x"), "the same each time");
     assert_ne!(like("x").salt, like("y").salt);
@@ -104,14 +104,14 @@ fn cve_2024_56128_a_proof_cannot_be_replayed_with_another_nonce() {
     let begin = |nonce| {
         let (client, first) = Client::begin(Hash::Sha256, "user", Secret::new("pencil"), false, CLIENT_NONCE);
         let first = ClientFirst::read(&first).unwrap();
-        (client, Server::ask(Hash::Sha256, first, credential.clone(), true, nonce))
+        (client, Server::challenge(Hash::Sha256, first, credential.clone(), true, nonce))
     };
     let (mut client, (_, challenge)) = begin("first");
-    let overheard = client.answer(&challenge).unwrap().unwrap();
+    let overheard = client.evaluate_challenge(&challenge).unwrap().unwrap();
     let (_, (server, _)) = begin("second");
     assert_eq!(
         server.check(&overheard),
-        Err(Refused::new("the nonce in the client's final SCRAM message does not match"))
+        Err(AuthenticationError::new("the nonce in the client's final SCRAM message does not match"))
     );
 }
 
@@ -122,7 +122,8 @@ fn older_librdkafka_that_repeats_its_nonce_is_accepted() {
         let (_, first) = Client::begin(Hash::Sha256, "user", Secret::new(password), false, CLIENT_NONCE);
         let bare = String::from_utf8(first.clone()).unwrap().split_off(3);
         let first = ClientFirst::read(&first).unwrap();
-        let (server, challenge) = Server::ask(Hash::Sha256, first, credential.clone(), true, SERVER_NONCE);
+        let (server, challenge) =
+            Server::challenge(Hash::Sha256, first, credential.clone(), true, SERVER_NONCE);
         let salted = salted_password(Hash::Sha256, password, SALT, 4_096);
         let without_proof = format!("c=biws,r={repeated}{CLIENT_NONCE}{SERVER_NONCE}");
         let messages = format!("{bare},{},{without_proof}", String::from_utf8(challenge).unwrap());
@@ -152,14 +153,14 @@ fn malformed_messages_are_rejected() {
         assert!(ClientFirst::read(bad).is_err(), "{bad:?}");
     }
     assert!(ClientFirst::read(b"n,a=user,n=user,r=x").is_ok());
-    let refused = ClientFirst::read(b"n,a=admin,n=user,r=x").unwrap_err();
-    assert!(refused.0.contains("admin"), "{refused}");
+    let error = ClientFirst::read(b"n,a=admin,n=user,r=x").unwrap_err();
+    assert!(error.0.contains("admin"), "{error}");
     assert!(ClientFirst::read(b"n,,n=id,r=x,tokenauth=true").unwrap().by_token);
 
     let credential = Credential::new(Hash::Sha256, "pencil", SALT, 4_096);
     for bad in ["", "c=biws", "c=biws,r=xy", "c=biws,r=xy,p=!", "c=eSws,r=xy,p=AAAA", "c=biws,r=xy,p=AAAA"] {
         let first = ClientFirst::read(b"n,,n=user,r=x").unwrap();
-        let (server, _) = Server::ask(Hash::Sha256, first, credential.clone(), true, "y");
+        let (server, _) = Server::challenge(Hash::Sha256, first, credential.clone(), true, "y");
         assert!(server.check(bad.as_bytes()).is_err(), "{bad}");
     }
 }
@@ -168,6 +169,6 @@ fn malformed_messages_are_rejected() {
 fn the_client_rejects_a_wrong_nonce_or_iteration_count() {
     for bad in ["", "r=y,s=AAAA,i=4096", "r=x,s=AAAA,i=4096", "r=xy,s=AAAA,i=1", "r=xy,s=AAAA,i=4000000000"] {
         let (mut client, _) = Client::begin(Hash::Sha256, "user", Secret::new("pencil"), false, "x");
-        assert!(client.answer(bad.as_bytes()).is_err(), "{bad}");
+        assert!(client.evaluate_challenge(bad.as_bytes()).is_err(), "{bad}");
     }
 }

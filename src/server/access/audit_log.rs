@@ -17,9 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use klamm_metadata::audit::{self, Journal, Wish};
+use klamm_metadata::audit::{self, Action, AuditSink};
 use klamm_protocol::ApiKey;
-use klamm_security::rights::{Operation, ResourceType, Rule};
+use klamm_security::authorization::{Operation, ResourceType, Rule};
 use klamm_types::{Clock, SystemClock, TopicName, task};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ pub struct AuditFile {
 }
 
 /// A destination for audit entries. `Display` names it in log messages.
-pub(crate) trait Place: fmt::Display + Send + Sync {
+pub(crate) trait Destination: fmt::Display + Send + Sync {
     /// The most bytes per write.
     fn bytes_max(&self) -> usize;
 
@@ -86,7 +86,7 @@ struct Waiting {
 }
 
 /// Receives every authorization decision.
-struct Listening {
+struct Recorder {
     lines: Arc<Lines>,
     /// Allowed requests are logged too.
     has_allowed: bool,
@@ -102,7 +102,7 @@ impl AuditLog {
             AuditTarget::Topic(topic) => Some(topic.clone()),
         };
         let lines = Lines::new(SystemClock::new());
-        audit::keep(Box::new(Listening { lines: Arc::clone(&lines), has_allowed: with_allowed, topic }));
+        audit::set_sink(Box::new(Recorder { lines: Arc::clone(&lines), has_allowed: with_allowed, topic }));
         Ok(Self { target, lines })
     }
 
@@ -178,21 +178,23 @@ impl Lines {
         }
     }
 
-    /// Writes entries to `place` until shutdown, retrying after errors.
-    pub(crate) async fn write_to(&self, place: &impl Place) {
+    /// Writes entries to `destination` until shutdown, retrying after errors.
+    pub(crate) async fn write_to(&self, destination: &impl Destination) {
         let mut is_failing = false;
-        while let Some(text) = self.next(place.bytes_max()).await {
-            while let Err(why) = place.write(text.clone()).await {
+        while let Some(text) = self.next(destination.bytes_max()).await {
+            while let Err(why) = destination.write(text.clone()).await {
                 if !std::mem::replace(&mut is_failing, true) {
-                    warn!("cannot write the audit log to {place}, retrying: {why}");
+                    warn!("cannot write the audit log to {destination}, retrying: {why}");
                 }
                 if self.waiting.lock().is_last {
-                    return warn!("dropped the last audit log entries at shutdown: cannot write to {place}");
+                    return warn!(
+                        "dropped the last audit log entries at shutdown: cannot write to {destination}"
+                    );
                 }
                 self.clock.wait(RETRY_PAUSE).await;
             }
             if std::mem::take(&mut is_failing) {
-                info!("resumed writing the audit log to {place}");
+                info!("resumed writing the audit log to {destination}");
             }
         }
     }
@@ -204,7 +206,7 @@ impl fmt::Display for File {
     }
 }
 
-impl Place for File {
+impl Destination for File {
     fn bytes_max(&self) -> usize {
         usize::MAX
     }
@@ -239,34 +241,34 @@ fn append(path: &Path, text: &[u8]) -> io::Result<()> {
     })
 }
 
-impl Journal for Listening {
-    fn note(&self, rule: &Rule<'_>, wish: &Wish<'_>) {
-        if rule.allows() && (!self.has_allowed || self.is_by_itself(wish)) {
+impl AuditSink for Recorder {
+    fn record(&self, rule: &Rule<'_>, action: &Action<'_>) {
+        if rule.allows() && (!self.has_allowed || self.is_by_itself(action)) {
             return;
         }
-        let (resource_type, resource) = wish.resource;
+        let (resource_type, resource) = action.resource;
         self.lines.push(&json!({
             "time": time(&*self.lines.clock),
-            "principal": short(&wish.asker.principal),
-            "host": wish.asker.host.to_string(),
-            "operation": wish.operation.name(),
+            "principal": short(&action.requester.principal),
+            "host": action.requester.host.to_string(),
+            "operation": action.operation.name(),
             "resource_type": resource_type.name(),
             "resource": short(resource),
             "allowed": rule.allows(),
             "rule": short(&rule.to_string()),
-            "request": wish.api.name(),
-            "references": wish.references,
+            "request": action.api.name(),
+            "references": action.references,
         }));
     }
 }
 
-impl Listening {
+impl Recorder {
     /// Whether this is a write to the audit topic itself, where each entry would cause the next.
-    fn is_by_itself(&self, wish: &Wish<'_>) -> bool {
-        wish.api == ApiKey::Produce
-            && wish.operation == Operation::Write
-            && wish.resource.0 == ResourceType::Topic
-            && self.topic.as_ref().is_some_and(|topic| topic.as_str() == wish.resource.1)
+    fn is_by_itself(&self, action: &Action<'_>) -> bool {
+        action.api == ApiKey::Produce
+            && action.operation == Operation::Write
+            && action.resource.0 == ResourceType::Topic
+            && self.topic.as_ref().is_some_and(|topic| topic.as_str() == action.resource.1)
     }
 }
 
@@ -282,26 +284,26 @@ fn time(clock: &dyn Clock) -> String {
 mod tests {
     use std::net::IpAddr;
 
-    use klamm_security::rights::Asker;
+    use klamm_security::authorization::Requester;
     use klamm_types::ManualClock;
 
     use super::*;
 
-    fn listening(has_allowed: bool) -> Listening {
+    fn listening(has_allowed: bool) -> Recorder {
         let topic = Some(TopicName::new("audit").unwrap());
-        Listening { lines: Lines::new(ManualClock::new(1_798_000_000_500)), has_allowed, topic }
+        Recorder { lines: Lines::new(ManualClock::new(1_798_000_000_500)), has_allowed, topic }
     }
 
-    fn note(listening: &Listening, allows: bool, topic: &str) {
-        let asker = Asker { principal: "User:\"a\"\n".to_owned(), host: IpAddr::from([10, 0, 0, 7]) };
-        let wish = Wish {
-            asker: &asker,
+    fn record(listening: &Recorder, allows: bool, topic: &str) {
+        let requester = Requester { principal: "User:\"a\"\n".to_owned(), host: IpAddr::from([10, 0, 0, 7]) };
+        let action = Action {
+            requester: &requester,
             api: ApiKey::Produce,
             operation: Operation::Write,
             resource: (ResourceType::Topic, topic),
             references: 2,
         };
-        listening.note(&Rule::Default { allows }, &wish);
+        listening.record(&Rule::Default { allows }, &action);
     }
 
     async fn next(lines: &Lines) -> Vec<Value> {
@@ -312,8 +314,8 @@ mod tests {
     #[tokio::test]
     async fn what_is_denied_is_one_line_and_what_is_allowed_another_where_somebody_wants_it() {
         let log = listening(false);
-        note(&log, true, "orders");
-        note(&log, false, "orders");
+        record(&log, true, "orders");
+        record(&log, false, "orders");
         let expected = json!({
             "time": "2026-12-23T04:26:40.5Z",
             "principal": "User:\"a\"\n",
@@ -329,9 +331,9 @@ mod tests {
         assert_eq!(next(&log.lines).await, [expected]);
         let log = listening(true);
         // The log's own writes bring no others.
-        note(&log, true, "audit");
-        note(&log, true, "orders");
-        note(&log, false, "audit");
+        record(&log, true, "audit");
+        record(&log, true, "orders");
+        record(&log, false, "audit");
         let found = next(&log.lines).await;
         let found: Vec<_> =
             found.iter().map(|it| (it["resource"].as_str(), it["allowed"].as_bool())).collect();
@@ -342,7 +344,7 @@ mod tests {
     async fn what_comes_too_fast_is_lost_and_counted() {
         let log = listening(false);
         let long = "x".repeat(100_000);
-        (0..5_000).for_each(|_| note(&log, false, &long));
+        (0..5_000).for_each(|_| record(&log, false, &long));
         let kept = next(&log.lines).await;
         assert!(kept.iter().all(|it| it["resource"].as_str().unwrap().len() == NAME_CHARACTERS_MAX));
         let said = next(&log.lines).await;

@@ -8,19 +8,19 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_types::TopicName;
 
-use crate::access::audit_log::{Lines, Place};
+use crate::access::audit_log::{Destination, Lines};
 use crate::core::Core;
-use crate::inter_broker::internal_producer::{OwnProducer, make_topic};
+use crate::inter_broker::internal_producer::{InternalProducer, ensure_topic};
 
 /// The batch size, below any reasonable `max.message.bytes`.
 const BATCH_BYTES_MAX: usize = 256 << 10;
 
 /// How long a stopping broker waits for another broker to accept the last entries.
-const LAST_PATIENCE: Duration = Duration::from_secs(1);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the broker stops.
 pub async fn run(core: Arc<Core>, topic: TopicName, lines: Arc<Lines>) {
-    let writer = TopicWriter { core: Arc::clone(&core), topic, producer: OwnProducer::default() };
+    let writer = TopicWriter { core: Arc::clone(&core), topic, producer: InternalProducer::default() };
     tokio::join!(lines.write_to(&writer), async {
         core.stopping().await;
         lines.end();
@@ -30,7 +30,7 @@ pub async fn run(core: Arc<Core>, topic: TopicName, lines: Arc<Lines>) {
 struct TopicWriter {
     core: Arc<Core>,
     topic: TopicName,
-    producer: OwnProducer,
+    producer: InternalProducer,
 }
 
 impl fmt::Display for TopicWriter {
@@ -39,7 +39,7 @@ impl fmt::Display for TopicWriter {
     }
 }
 
-impl Place for TopicWriter {
+impl Destination for TopicWriter {
     fn bytes_max(&self) -> usize {
         BATCH_BYTES_MAX
     }
@@ -51,7 +51,12 @@ impl Place for TopicWriter {
 }
 
 /// Writes each line as a record, all in one batch.
-async fn write(core: &Core, producer: &OwnProducer, topic: &TopicName, text: &[u8]) -> Result<(), ErrorCode> {
+async fn write(
+    core: &Core,
+    producer: &InternalProducer,
+    topic: &TopicName,
+    text: &[u8],
+) -> Result<(), ErrorCode> {
     let now_ms = core.clock.now_ms();
     let mut records = BatchBuilder::new(Compression::NONE);
     for line in text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
@@ -59,7 +64,7 @@ async fn write(core: &Core, producer: &OwnProducer, topic: &TopicName, text: &[u
     }
     let records = records.build().map_err(|_| ErrorCode::UnknownServerError)?;
     if core.image().topic(topic.as_str()).is_none() {
-        make_topic(core, topic.as_str(), &[]).await?;
+        ensure_topic(core, topic.as_str(), &[]).await?;
     }
     let image = core.image();
     let found = image.topic(topic.as_str()).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -73,7 +78,7 @@ async fn write(core: &Core, producer: &OwnProducer, topic: &TopicName, text: &[u
             // The batch is in the local log, and followers may still fetch it.
             return Ok(());
         }
-        core.clock.wait(LAST_PATIENCE).await;
+        core.clock.wait(SHUTDOWN_TIMEOUT).await;
         Err(ErrorCode::RequestTimedOut)
     };
     tokio::select! {

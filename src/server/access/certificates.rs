@@ -18,9 +18,9 @@ use parking_lot::Mutex;
 use thiserror::Error;
 use tracing::{info, warn};
 
-use crate::access::authentication::{LoginError, login_to};
+use crate::access::authentication::{SaslConfigError, login_to};
 
-const LOOK: Duration = Duration::from_secs(3);
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Warn if a certificate expires within this many days.
 const DAYS_LEFT_MIN: i64 = 30;
 
@@ -36,11 +36,11 @@ pub struct ListenerTlsError {
 pub struct Certificates {
     servers: BTreeMap<String, Arc<TlsServer>>,
     clients: BTreeMap<String, Arc<TlsClient>>,
-    made_of: Mutex<BTreeMap<String, Made>>,
+    loaded_from: Mutex<BTreeMap<String, Loaded>>,
 }
 
 /// The settings and files that a listener's certificates were loaded from.
-struct Made {
+struct Loaded {
     tls: ListenerTls,
     files: Stamps,
     /// The files at the last check. A reload waits until they stop changing, because the key may be written after its
@@ -53,7 +53,7 @@ type Stamps = Vec<Option<(u64, i64, i64, u64)>>;
 
 /// TLS and SASL options for connections to other nodes.
 #[derive(Clone, Default)]
-pub struct Calls {
+pub struct OutgoingOptions {
     pub brokers: ConnectionOptions,
     pub controllers: ConnectionOptions,
 }
@@ -74,13 +74,13 @@ impl Certificates {
     pub fn load(config: &BrokerConfig) -> Result<Self, ListenerTlsError> {
         let wrong =
             |listener: &str, error: TlsError| ListenerTlsError { listener: listener.to_owned(), error };
-        let (mut servers, mut clients, mut made_of) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (mut servers, mut clients, mut loaded_from) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (name, tls) in &config.tls {
             let files = stamps(tls);
-            made_of.insert(name.clone(), Made { tls: tls.clone(), seen: files.clone(), files });
+            loaded_from.insert(name.clone(), Loaded { tls: tls.clone(), seen: files.clone(), files });
             if config.listeners.iter().any(|listener| listener.name == *name) {
                 let server = TlsServer::new(tls, &read).map_err(|error| wrong(name, error))?;
-                warn_of_its_end(name, &server);
+                warn_if_expiring(name, &server);
                 servers.insert(name.clone(), Arc::new(server));
             }
             if is_called(config, name) {
@@ -88,7 +88,7 @@ impl Certificates {
                 clients.insert(name.clone(), Arc::new(client));
             }
         }
-        Ok(Self { servers, clients, made_of: Mutex::new(made_of) })
+        Ok(Self { servers, clients, loaded_from: Mutex::new(loaded_from) })
     }
 
     /// `None` for a listener without TLS.
@@ -97,14 +97,18 @@ impl Certificates {
     }
 
     /// The options for connecting to the inter-broker and controller listeners of other nodes.
-    pub fn calls(&self, config: &BrokerConfig, clock: &Arc<dyn Clock>) -> Result<Calls, LoginError> {
-        let by = |name: Option<&String>| -> Result<ConnectionOptions, LoginError> {
+    pub fn calls(
+        &self,
+        config: &BrokerConfig,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<OutgoingOptions, SaslConfigError> {
+        let by = |name: Option<&String>| -> Result<ConnectionOptions, SaslConfigError> {
             let options = ConnectionOptions { clock: Arc::clone(clock), ..ConnectionOptions::default() };
             let Some(name) = name else { return Ok(options) };
             let (tls, login) = (self.clients.get(name).cloned(), login_to(config, name)?);
             Ok(ConnectionOptions { tls, login, ..options })
         };
-        Ok(Calls {
+        Ok(OutgoingOptions {
             brokers: by(config.replication.inter_broker_listener.as_ref())?,
             controllers: by(config.controller_listener.as_ref())?,
         })
@@ -122,47 +126,47 @@ impl Certificates {
     /// Reloads changed files for as long as it is polled.
     pub async fn watch(self: Arc<Self>, clock: Arc<dyn Clock>) {
         while !self.is_empty() {
-            clock.wait(LOOK).await;
-            self.look(false);
+            clock.wait(CHECK_INTERVAL).await;
+            self.reload_changed(false);
         }
     }
 
-    /// Reloads files that have changed. Unless `at_once`, they must also be unchanged since the previous check.
-    pub fn look(&self, at_once: bool) {
-        for (name, made) in &mut *self.made_of.lock() {
+    /// Reloads files that have changed. Unless `immediately`, they must also be unchanged since the previous check.
+    pub fn reload_changed(&self, immediately: bool) {
+        for (name, made) in &mut *self.loaded_from.lock() {
             let files = stamps(&made.tls);
             if files == made.files {
                 continue;
             }
             let is_settled = std::mem::replace(&mut made.seen, files.clone()) == files;
-            if is_settled || at_once {
+            if is_settled || immediately {
                 made.files = files;
-                self.take(name, &made.tls);
+                self.reload(name, &made.tls);
             }
         }
     }
 
     /// Applies changed TLS settings.
     pub fn follow(&self, config: &BrokerConfig) {
-        for (name, made) in &mut *self.made_of.lock() {
+        for (name, made) in &mut *self.loaded_from.lock() {
             let Some(tls) = config.tls.get(name).filter(|tls| **tls != made.tls) else { continue };
             let files = stamps(tls);
-            *made = Made { tls: tls.clone(), seen: files.clone(), files };
-            self.take(name, tls);
+            *made = Loaded { tls: tls.clone(), seen: files.clone(), files };
+            self.reload(name, tls);
         }
     }
 
     /// Why the certificates in `config` could not be loaded, if so.
     pub fn refuse(&self, config: &BrokerConfig) -> Option<String> {
-        let made_of = self.made_of.lock();
+        let loaded_from = self.loaded_from.lock();
         config.tls.iter().find_map(|(name, tls)| {
-            made_of.get(name).filter(|made| made.tls != *tls)?;
+            loaded_from.get(name).filter(|made| made.tls != *tls)?;
             let error = self.servers.get(name)?.check(tls, &read).err()?;
             Some(format!("listener {name}: {error}"))
         })
     }
 
-    fn take(&self, name: &str, tls: &ListenerTls) {
+    fn reload(&self, name: &str, tls: &ListenerTls) {
         let server = self.servers.get(name);
         let taken = server.map_or(Ok(()), |server| server.renew(tls, &read));
         let client = self.clients.get(name);
@@ -171,7 +175,7 @@ impl Certificates {
             Ok(()) => {
                 info!(listener = name, "reloaded the TLS certificates; open connections keep the old ones");
                 if let Some(server) = server {
-                    warn_of_its_end(name, server);
+                    warn_if_expiring(name, server);
                 }
             }
             Err(error) => {
@@ -181,7 +185,7 @@ impl Certificates {
     }
 }
 
-fn warn_of_its_end(listener: &str, server: &TlsServer) {
+fn warn_if_expiring(listener: &str, server: &TlsServer) {
     let seconds = server.valid_until() - SystemClock::new().now_ms() / 1000;
     match seconds.div_euclid(86_400) {
         ..0 => warn!(listener, "the listener's certificate has expired: clients will not accept it"),

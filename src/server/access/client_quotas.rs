@@ -11,7 +11,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use klamm_protocol::{ApiKey, Str};
 use klamm_security::Principal;
-use klamm_security::quotas::{Limits, Quota, Settings, Share, Shares};
+use klamm_security::quotas::{Limits, Quota, QuotaUsage, ResolvedQuota, Settings};
 use klamm_types::{Clock, Rate, RateWindow};
 use parking_lot::Mutex;
 use tracing::debug;
@@ -25,7 +25,7 @@ pub struct ClientQuotas {
     /// The metadata that `limits` was built from.
     settings: Mutex<Arc<Settings>>,
     /// Recent usage.
-    used: Mutex<Shares<Rate>>,
+    used: Mutex<QuotaUsage<Rate>>,
 }
 
 impl fmt::Debug for ClientQuotas {
@@ -59,7 +59,7 @@ impl ClientQuotas {
         self.limits_time.store(limits.has(Quota::RequestPercentage), Ordering::Relaxed);
         if limits.is_empty() {
             self.limits.store(None);
-            *self.used.lock() = Shares::default();
+            *self.used.lock() = QuotaUsage::default();
         } else {
             self.limits.store(Some(Arc::new(limits)));
         }
@@ -103,7 +103,7 @@ struct Client {
 }
 
 impl Client {
-    fn share(&self, limits: &Limits, quota: Quota) -> Option<Share<'_>> {
+    fn share(&self, limits: &Limits, quota: Quota) -> Option<ResolvedQuota<'_>> {
         limits.find(quota, &self.principal.name, &self.id)
     }
 }

@@ -1,5 +1,5 @@
 //! Who may use the broker, and how much: SASL authentication, TLS certificates, client quotas, connection limits and the
-//! audit log. Handlers check ACLs through `Call::rights`.
+//! audit log. Handlers check ACLs through `Call::authorization`.
 
 pub(crate) mod audit_log;
 pub(crate) mod audit_topic;

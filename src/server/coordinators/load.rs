@@ -18,7 +18,7 @@ use super::shard::Shard;
 use super::slot::Slot;
 
 /// How many partitions are loaded concurrently, as in Kafka.
-const AT_A_TIME: usize = 2;
+const CONCURRENT_LOADS: usize = 2;
 const READ_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Error)]
@@ -72,7 +72,7 @@ fn in_background<S: Shard>(slots: Vec<Arc<Slot<S>>>) {
         return;
     }
     let queue = Arc::new(Mutex::new(VecDeque::from(slots)));
-    for _ in 0..AT_A_TIME {
+    for _ in 0..CONCURRENT_LOADS {
         let queue = Arc::clone(&queue);
         spawn_blocking(move || {
             loop {

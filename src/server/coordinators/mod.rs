@@ -22,13 +22,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use klamm_coordinator::{Client, Now, Token, TopicChanges, group_partition};
-use klamm_metadata::rights::{Allowed, Denied};
+use klamm_metadata::authorization::{AuthorizationError, Authorized};
 use klamm_metadata::{BrokerRegistration, Image};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Codec, Compression};
 use klamm_types::{LeaderEpoch, duration_of_ms};
 use parking_lot::{Mutex, RwLock};
-pub use shard::{Around, Asked, Effects, Shard, Step};
+pub use shard::{Asked, Effects, Shard, ShardContext, Step};
 pub use slot::{Slot, code_of as code_for_clients};
 use tokio::sync::Notify;
 pub use topics::MIN_IN_SYNC;
@@ -43,12 +43,12 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 pub type Outcome<A> = Result<A, ErrorCode>;
 
 /// An outcome that is available now or later.
-pub enum Asking<A> {
+pub enum PendingOutcome<A> {
     Now(Outcome<A>),
     Later(Pin<Box<dyn Future<Output = Outcome<A>> + Send>>),
 }
 
-impl<A> Asking<A> {
+impl<A> PendingOutcome<A> {
     pub async fn outcome(self) -> Outcome<A> {
         match self {
             Self::Now(outcome) => outcome,
@@ -100,7 +100,7 @@ impl<S: Shard> Coordinators<S> {
         let image = self.core.image();
         let before = followed.replace(Arc::clone(&image));
         // Also if the image is unchanged: its partitions may have been created only now.
-        self.take_up(&image);
+        self.update_leadership(&image);
         let slots = self.all();
         // This compares all topics, so skip it on a broker without shards.
         let changes = match before {
@@ -123,7 +123,7 @@ impl<S: Shard> Coordinators<S> {
         known.unwrap_or_else(|| self.follow())
     }
 
-    fn take_up(&self, image: &Image) {
+    fn update_leadership(&self, image: &Image) {
         let mut fresh = Vec::new();
         let mut slots = self.slots.write();
         let topic = image.topic(S::TOPIC);
@@ -141,7 +141,7 @@ impl<S: Shard> Coordinators<S> {
         });
         for index in topic.into_iter().flat_map(|topic| topic.partitions.keys().copied()) {
             let Some(epoch) = ours(index) else { continue };
-            let Ok(partition) = self.core.partition(Allowed::by_broker(S::TOPIC), index) else { continue };
+            let Ok(partition) = self.core.partition(Authorized::by_broker(S::TOPIC), index) else { continue };
             if partition.leader_epoch() != epoch || !partition.is_leader() {
                 // The partition has not become leader yet; it is loaded when it has.
                 continue;
@@ -174,22 +174,26 @@ impl<S: Shard> Coordinators<S> {
     /// Passes a request to the shard that owns `id`, unless authorization has failed.
     pub fn ask(
         &self,
-        id: Result<Allowed<'_, S::Named>, Denied>,
+        id: Result<Authorized<'_, S::Named>, AuthorizationError>,
         client: Client,
         version: i16,
         request: S::Request,
-    ) -> Asking<S::Answer> {
+    ) -> PendingOutcome<S::Response> {
         let slot = id.map_err(ErrorCode::from).and_then(|id| self.slot_of(id.name()));
         match slot {
-            Ok(slot) => slot.ask(Asked { token: self.draw_token(), client, version, request }),
-            Err(code) => Asking::Now(Err(code)),
+            Ok(slot) => slot.ask(Asked { token: self.next_token(), client, version, request }),
+            Err(code) => PendingOutcome::Now(Err(code)),
         }
     }
 
     /// Passes a request to every shard on this broker.
-    pub fn ask_all(&self, version: i16, request: impl Fn() -> S::Request) -> Vec<Asking<S::Answer>> {
+    pub fn submit_to_all(
+        &self,
+        version: i16,
+        request: impl Fn() -> S::Request,
+    ) -> Vec<PendingOutcome<S::Response>> {
         let ask = |slot: Arc<Slot<S>>| {
-            let (token, client) = (self.draw_token(), Client::default());
+            let (token, client) = (self.next_token(), Client::default());
             slot.ask(Asked { token, client, version, request: request() })
         };
         self.all().into_iter().map(ask).collect()
@@ -200,7 +204,7 @@ impl<S: Shard> Coordinators<S> {
         self.all().iter().filter_map(|slot| slot.look(&look)).collect()
     }
 
-    pub fn draw_token(&self) -> Token {
+    pub fn next_token(&self) -> Token {
         Token(self.next_token.fetch_add(1, Ordering::Relaxed))
     }
 }

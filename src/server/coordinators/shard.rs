@@ -21,11 +21,11 @@ pub trait Shard: Default + Send + Sized + 'static {
     /// The type of resource that requests are authorized against.
     type Named;
     type Request: Send;
-    type Answer: Send + 'static;
+    type Response: Send + 'static;
     /// The results of side effects.
-    type News: Send;
+    type Event: Send;
     /// Work to do once the records of a step are committed.
-    type Errand: Send + 'static;
+    type SideEffect: Send + 'static;
     /// The other parts of the broker that its steps and side effects use.
     type Services: Send + Sync + 'static;
 
@@ -37,7 +37,7 @@ pub trait Shard: Default + Send + Sized + 'static {
 
     fn step(
         &mut self,
-        around: &Around<'_>,
+        around: &ShardContext<'_>,
         services: &Self::Services,
         step: Step<'_, Self>,
     ) -> Result<Effects<Self>, LogError>;
@@ -55,11 +55,11 @@ pub trait Shard: Default + Send + Sized + 'static {
     fn commit_timeout_ms(config: &BrokerConfig) -> i64;
 
     /// Starts side effects. Their results are reported to `slot`.
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Self::Errand>);
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Self::SideEffect>);
 }
 
 /// The read-only inputs of a step.
-pub struct Around<'a> {
+pub struct ShardContext<'a> {
     pub now: Now,
     pub image: &'a Arc<Image>,
     pub config: &'a BrokerConfig,
@@ -82,7 +82,7 @@ pub enum Step<'a, S: Shard> {
     /// Topics have changed.
     Follow(&'a TopicChanges),
     /// A side effect has produced a result.
-    Hear(S::News),
+    Hear(S::Event),
 }
 
 pub struct Asked<R> {
@@ -97,7 +97,7 @@ pub struct Effects<S: Shard> {
     /// To append, in order.
     pub batches: Vec<Bytes>,
     /// Sent once the batches are committed.
-    pub answers: Vec<(Token, S::Answer)>,
+    pub answers: Vec<(Token, S::Response)>,
     /// Started once the batches are committed.
-    pub errands: Vec<S::Errand>,
+    pub errands: Vec<S::SideEffect>,
 }

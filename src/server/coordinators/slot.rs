@@ -14,8 +14,8 @@ use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
 use super::backoff::{Backoff, Trigger};
-use super::shard::{Around, Asked, Effects, Shard, Step};
-use super::{Asking, Coordinators, Outcome, load, now_of};
+use super::shard::{Asked, Effects, Shard, ShardContext, Step};
+use super::{Coordinators, Outcome, PendingOutcome, load, now_of};
 use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
 use crate::core::error_map;
@@ -55,13 +55,13 @@ struct Active<S: Shard> {
 }
 
 /// A response, and the offset up to which the log must be committed before it is sent.
-type Ready<S> = Result<(<S as Shard>::Answer, Offset), ErrorCode>;
+type Ready<S> = Result<(<S as Shard>::Response, Offset), ErrorCode>;
 
 /// What remains to be done after a step, once the lock is released.
-struct Taken<S: Shard> {
+struct StepResult<S: Shard> {
     /// The response to the step's own request.
-    own: Option<S::Answer>,
-    errands: Vec<S::Errand>,
+    own: Option<S::Response>,
+    errands: Vec<S::SideEffect>,
     /// The log must be committed up to here first.
     end: Offset,
 }
@@ -98,7 +98,7 @@ impl<S: Shard> Slot<S> {
         *state = State::Active(Box::new(active));
         let taken = self.take(&mut state, None, Step::Loaded);
         drop(state);
-        self.run_errands(taken);
+        self.run_side_effects(taken);
     }
 
     pub(super) fn look<T>(&self, look: impl FnOnce(&S) -> T) -> Option<T> {
@@ -126,29 +126,29 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Handles a request. Its records are in the log when this returns; the response may come later.
-    pub(super) fn ask(self: &Arc<Self>, asked: Asked<S::Request>) -> Asking<S::Answer> {
-        self.ask_where(asked, |_| Ok(()))
+    pub(super) fn ask(self: &Arc<Self>, asked: Asked<S::Request>) -> PendingOutcome<S::Response> {
+        self.submit_if(asked, |_| Ok(()))
     }
 
     /// Like [`Slot::ask`], but first calls `admits` under the shard's lock, so that no write comes in between.
-    pub fn ask_where(
+    pub fn submit_if(
         self: &Arc<Self>,
         asked: Asked<S::Request>,
         admits: impl FnOnce(&Partition) -> Result<(), PartitionError>,
-    ) -> Asking<S::Answer> {
+    ) -> PendingOutcome<S::Response> {
         let token = asked.token;
         let mut state = self.state.lock();
         match &*state {
             State::Active(_) => {}
-            State::Loading => return Asking::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
-            State::Gone(code) => return Asking::Now(Err(*code)),
+            State::Loading => return PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
+            State::Gone(code) => return PendingOutcome::Now(Err(*code)),
         }
         if let Err(error) = admits(&self.partition) {
-            return Asking::Now(Err(code_of(&error)));
+            return PendingOutcome::Now(Err(code_of(&error)));
         }
         let mut taken = match self.take(&mut state, Some(token), Step::Handle(asked)) {
             Ok(taken) => taken,
-            Err(code) => return Asking::Now(Err(code)),
+            Err(code) => return PendingOutcome::Now(Err(code)),
         };
         let own = taken.own.take().ok_or_else(|| {
             let (sender, receiver) = oneshot::channel();
@@ -159,7 +159,7 @@ impl<S: Shard> Slot<S> {
         });
         drop(state);
         let end = taken.end;
-        self.run_errands(Ok(taken));
+        self.run_side_effects(Ok(taken));
         match own {
             Ok(answer) => self.when_committed(answer, end),
             Err(receiver) => self.parked(token, receiver),
@@ -168,7 +168,7 @@ impl<S: Shard> Slot<S> {
 
     /// Appends a batch that the shard did not produce, such as a transaction marker, then calls `tell` under the same
     /// lock. If the append fails, the shard is unchanged.
-    pub fn append_foreign(
+    pub fn append_external(
         &self,
         (writer, batch): (Writer, &[u8]),
         tell: impl FnOnce(&mut S),
@@ -191,17 +191,17 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Returns `answer` once the log is committed up to `end`.
-    fn when_committed(self: &Arc<Self>, answer: S::Answer, end: Offset) -> Asking<S::Answer> {
+    fn when_committed(self: &Arc<Self>, answer: S::Response, end: Offset) -> PendingOutcome<S::Response> {
         match self.partition.is_durable(&self.commit_at(end)) {
-            Ok(true) => Asking::Now(Ok(answer)),
+            Ok(true) => PendingOutcome::Now(Ok(answer)),
             Ok(false) => {
                 let slot = Arc::clone(self);
-                Asking::Later(Box::pin(async move {
+                PendingOutcome::Later(Box::pin(async move {
                     slot.committed(end).await?;
                     Ok(answer)
                 }))
             }
-            Err(error) => Asking::Now(Err(code_of(&error))),
+            Err(error) => PendingOutcome::Now(Err(code_of(&error))),
         }
     }
 
@@ -212,10 +212,14 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Waits for a response that the shard gives in a later step.
-    fn parked(self: &Arc<Self>, token: Token, receiver: oneshot::Receiver<Ready<S>>) -> Asking<S::Answer> {
+    fn parked(
+        self: &Arc<Self>,
+        token: Token,
+        receiver: oneshot::Receiver<Ready<S>>,
+    ) -> PendingOutcome<S::Response> {
         let parked = Parked { slot: Arc::clone(self), token };
-        Asking::Later(Box::pin(async move {
-            let outcome: Outcome<S::Answer> = tokio::select! {
+        PendingOutcome::Later(Box::pin(async move {
+            let outcome: Outcome<S::Response> = tokio::select! {
                 ready = receiver => match ready {
                     Ok(Ok((answer, end))) => parked.slot.committed(end).await.map(|()| answer),
                     Ok(Err(code)) => Err(code),
@@ -258,7 +262,7 @@ impl<S: Shard> Slot<S> {
             };
             let taken = self.take(&mut state, None, step);
             drop(state);
-            self.run_errands(taken);
+            self.run_side_effects(taken);
         }
     }
 
@@ -267,7 +271,7 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Reports the result of a side effect to the shard.
-    pub fn hear(self: &Arc<Self>, news: S::News) {
+    pub fn hear(self: &Arc<Self>, news: S::Event) {
         self.act(Step::Hear(news));
     }
 
@@ -276,7 +280,7 @@ impl<S: Shard> Slot<S> {
         if matches!(*state, State::Active(_)) {
             let taken = self.take(&mut state, None, step);
             drop(state);
-            self.run_errands(taken);
+            self.run_side_effects(taken);
         }
     }
 
@@ -286,10 +290,10 @@ impl<S: Shard> Slot<S> {
         state: &mut State<S>,
         token: Option<Token>,
         step: Step<'_, S>,
-    ) -> Result<Taken<S>, ErrorCode> {
+    ) -> Result<StepResult<S>, ErrorCode> {
         let State::Active(active) = state else { return Err(ErrorCode::NotCoordinator) };
         let (now, config, image) = (now_of(&self.core), self.core.config(), self.core.image());
-        let around = Around {
+        let around = ShardContext {
             now,
             image: &image,
             config: &config,
@@ -329,14 +333,14 @@ impl<S: Shard> Slot<S> {
         if next_ms < self.next_deadline_ms.swap(next_ms, Ordering::AcqRel) {
             self.wake.notify_one();
         }
-        Ok(Taken { own, errands, end: active.end })
+        Ok(StepResult { own, errands, end: active.end })
     }
 
     /// Starts side effects once the records of their step are committed. If that fails, the next leader finds the
     /// pending work in the log.
-    fn run_errands(self: &Arc<Self>, taken: Result<Taken<S>, ErrorCode>) {
+    fn run_side_effects(self: &Arc<Self>, taken: Result<StepResult<S>, ErrorCode>) {
         // The failure has been logged, and waiting requests have been failed.
-        let Ok(Taken { errands, end, .. }) = taken else { return };
+        let Ok(StepResult { errands, end, .. }) = taken else { return };
         if errands.is_empty() {
             return;
         }

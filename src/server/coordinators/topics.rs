@@ -14,7 +14,7 @@ pub const MIN_IN_SYNC: i32 = 2;
 impl<S: Shard> Coordinators<S> {
     /// Creates the internal topic if it is missing, and starts the shards that this broker leads. After a failure the
     /// topic is still missing from the image, and the client is told to retry.
-    pub async fn make_topic(&self) {
+    pub async fn ensure_topic(&self) {
         let core = &self.core;
         let image = core.image();
         if image.topic(S::TOPIC).is_some() {
@@ -36,7 +36,7 @@ impl<S: Shard> Coordinators<S> {
                 ),
             }
         }
-        core.partitions_made().await;
+        core.metadata_applied().await;
         self.follow();
     }
 }

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use klamm_metadata::rights::Denied;
+use klamm_metadata::authorization::AuthorizationError;
 use klamm_protocol::ErrorCode;
-use klamm_record::{BatchError, RecordError, WalkError, WalkErrorKind};
+use klamm_record::{BatchError, RecordError, ValidationError, ValidationErrorKind};
 use klamm_replication::PartitionError;
 use klamm_storage::{AppendError, ReadError, StorageError};
 
@@ -40,21 +40,21 @@ impl From<ErrorCode> for Failure {
     }
 }
 
-impl From<Denied> for Failure {
-    fn from(denied: Denied) -> Self {
+impl From<AuthorizationError> for Failure {
+    fn from(denied: AuthorizationError) -> Self {
         let message = denied.to_string();
         Self::new(denied.into(), message)
     }
 }
 
-impl From<WalkError> for Failure {
-    fn from(error: WalkError) -> Self {
+impl From<ValidationError> for Failure {
+    fn from(error: ValidationError) -> Self {
         let code = match error.kind {
-            WalkErrorKind::CorruptMessage => ErrorCode::CorruptMessage,
-            WalkErrorKind::InvalidRecord => ErrorCode::InvalidRecord,
-            WalkErrorKind::InvalidTimestamp => ErrorCode::InvalidTimestamp,
-            WalkErrorKind::UnsupportedCompressionType => ErrorCode::UnsupportedCompressionType,
-            WalkErrorKind::RecordTooLarge => ErrorCode::MessageTooLarge,
+            ValidationErrorKind::CorruptMessage => ErrorCode::CorruptMessage,
+            ValidationErrorKind::InvalidRecord => ErrorCode::InvalidRecord,
+            ValidationErrorKind::InvalidTimestamp => ErrorCode::InvalidTimestamp,
+            ValidationErrorKind::UnsupportedCompressionType => ErrorCode::UnsupportedCompressionType,
+            ValidationErrorKind::RecordTooLarge => ErrorCode::MessageTooLarge,
         };
         Self { code, message: Some(error.message), record_errors: error.record_errors }
     }
@@ -79,8 +79,8 @@ pub fn of_partition(error: &PartitionError) -> ErrorCode {
         PartitionError::FencedLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
         PartitionError::UnknownLeaderEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
         PartitionError::NotLeader => ErrorCode::NotLeaderOrFollower,
-        PartitionError::TooFewInSync { .. } => ErrorCode::NotEnoughReplicas,
-        PartitionError::TooFewAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
+        PartitionError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
+        PartitionError::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
         PartitionError::Deleted => ErrorCode::UnknownTopicOrPartition,
         PartitionError::Offline => ErrorCode::KafkaStorageError,
         PartitionError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
@@ -101,7 +101,7 @@ fn of_append(error: &AppendError) -> ErrorCode {
             ErrorCode::InvalidTxnState
         }
         AppendError::UnexpectedOffset { .. } => ErrorCode::UnknownServerError,
-        AppendError::NoRoom => ErrorCode::KafkaStorageError,
+        AppendError::DiskFull => ErrorCode::KafkaStorageError,
         AppendError::Storage(error) => of_storage(error),
     }
 }

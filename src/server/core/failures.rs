@@ -45,18 +45,18 @@ impl Failures {
         let _ = self.failed.subscribe().wait_for(|failed| *failed).await;
     }
 
-    /// Runs [`Failures::look`] if another directory has failed since the last check. Not every I/O error belongs to a
+    /// Runs [`Failures::check`] if another directory has failed since the last check. Not every I/O error belongs to a
     /// partition.
-    pub(crate) fn look_again(&self) {
+    pub(crate) fn check_if_changed(&self) {
         let failed = self.directories.all().iter().filter(|directory| directory.health().failure().is_some());
         if failed.count() > *self.known.borrow() {
-            self.look();
+            self.check();
         }
     }
 
     /// Takes the partitions of failed directories offline; the others keep serving. The broker fails if no directory is
     /// left, or if that of the metadata log has failed.
-    pub(crate) fn look(&self) {
+    pub(crate) fn check(&self) {
         if self.partitions.drop_failed_directories() == 0 {
             error!("every log directory has failed");
             self.failed.send_replace(true);

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
-use klamm_metadata::rights::{AllowedTopic, Denied};
-use klamm_metadata::{Image, Rights};
+use klamm_metadata::authorization::{AuthorizationError, AuthorizedTopic};
+use klamm_metadata::{Authorization, Image};
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError, Partitions, Topic};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
 use klamm_types::{BrokerId, Clock, Uuid};
 use tokio::sync::watch;
@@ -65,7 +65,7 @@ impl Core {
     }
 
     /// The local replica of a partition, or the error code for the client.
-    pub fn partition(&self, topic: AllowedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    pub fn partition(&self, topic: AuthorizedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let topic = topic.name();
         let found = self.partitions.topic(topic);
         if let Some(partition) = found.as_ref().and_then(|topic| topic.partition(index)) {
@@ -92,7 +92,7 @@ impl Core {
     }
 
     /// Resolves when the current image has been applied to the local partitions, or when the broker begins to stop.
-    pub async fn partitions_made(&self) {
+    pub async fn metadata_applied(&self) {
         let wanted = self.image().end_offset();
         let mut applied = self.partitions.applied();
         tokio::select! {
@@ -122,17 +122,17 @@ impl Core {
         );
         if is_storage {
             error!(partition = %partition.id(), "{error}");
-            self.failures.look();
+            self.failures.check();
         }
     }
 
     /// Checkpoints the log start offsets of all partitions. One write covers all preceding deletions; nothing is
     /// written if there were none.
     pub fn store_log_starts(&self) {
-        self.partitions.with_points(None, |points| {
+        self.partitions.with_checkpoints(None, |points| {
             self.directories.write_checkpoint(Checkpoint::LogStartOffset, &points);
         });
-        self.failures.look_again();
+        self.failures.check_if_changed();
     }
 
     /// `None` unless the topic has replicas on this broker.
@@ -143,7 +143,7 @@ impl Core {
 
     /// `None` unless the topic has replicas on this broker.
     #[must_use]
-    pub fn topic_by_name(&self, name: AllowedTopic<'_>) -> Option<Arc<Topic>> {
+    pub fn topic_by_name(&self, name: AuthorizedTopic<'_>) -> Option<Arc<Topic>> {
         self.partitions.topic(name.name())
     }
 }
@@ -155,11 +155,11 @@ impl TopicById {
     /// Authorizes `operation` on the topic. `partitions` is how many the request names, for the audit log.
     pub fn for_client(
         self,
-        rights: &Rights,
+        authorization: &Authorization,
         operation: Operation,
         partitions: usize,
-    ) -> Result<Arc<Topic>, Denied> {
-        rights.topic_with(operation, &self.0.text, partitions)?;
+    ) -> Result<Arc<Topic>, AuthorizationError> {
+        authorization.topic_with(operation, &self.0.text, partitions)?;
         Ok(self.0)
     }
 }

@@ -5,7 +5,7 @@ mod shard;
 mod share_state_changes;
 mod transactional_offsets;
 
-pub use shard::Groups;
+pub use shard::GroupCoordinator;
 pub use transactional_offsets::EndOfTransaction;
 
 use crate::coordinators::Shard;

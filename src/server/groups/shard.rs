@@ -4,26 +4,26 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
-use klamm_coordinator::{Answer, LogError, Request, StateErrand, StateReport, Surroundings, replay};
-use klamm_metadata::rights::named;
+use klamm_coordinator::{LogError, Request, Response, StateReport, StateTask, StepContext, replay};
+use klamm_metadata::authorization::named;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{Offset, random, task};
 
 use super::share_state_changes;
-use crate::coordinators::{Around, Asked, Coordinators, Effects, Shard, Slot, Step, codec_of};
+use crate::coordinators::{Asked, Coordinators, Effects, Shard, ShardContext, Slot, Step, codec_of};
 use crate::inter_broker::internal_producer::setting;
 use crate::share::Persister;
 
-pub type Groups = Coordinators<klamm_coordinator::Shard>;
+pub type GroupCoordinator = Coordinators<klamm_coordinator::Shard>;
 
 impl Shard for klamm_coordinator::Shard {
     const TOPIC: &'static str = "__consumer_offsets";
     const WHAT: &'static str = "groups";
     type Named = named::Group;
     type Request = Request;
-    type Answer = Answer;
-    type News = StateReport;
-    type Errand = StateErrand;
+    type Response = Response;
+    type Event = StateReport;
+    type SideEffect = StateTask;
     type Services = Persister;
 
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
@@ -45,30 +45,29 @@ impl Shard for klamm_coordinator::Shard {
 
     fn step(
         &mut self,
-        around: &Around<'_>,
+        around: &ShardContext<'_>,
         _: &Persister,
         step: Step<'_, Self>,
     ) -> Result<Effects<Self>, LogError> {
-        let surroundings = Surroundings {
+        let surroundings = StepContext {
             now: around.now,
             image: around.image,
             settings: &around.config.groups,
             record_bytes_max: around.record_bytes_max,
-            draw_id: &mut random::id,
+            generate_id: &mut random::id,
         };
         let effects = match step {
             Step::Loaded => self.loaded(surroundings),
-            Step::Handle(Asked { token, client, version, request }) => {
-                self.handle(surroundings, klamm_coordinator::Asked { token, client, version, request })
-            }
+            Step::Handle(Asked { token, client, version, request }) => self
+                .handle(surroundings, klamm_coordinator::ClientRequest { token, client, version, request }),
             Step::Tick => self.tick(surroundings).unwrap_or_default(),
             Step::Expire => self.expire(surroundings),
-            Step::Follow(changes) => self.follow(surroundings, changes),
-            Step::Hear(report) => self.hear(surroundings, &report),
+            Step::Follow(changes) => self.on_topic_changes(surroundings, changes),
+            Step::Hear(report) => self.on_state_task_report(surroundings, &report),
         };
         let compression = codec_of(around.config.groups.offsets_topic_codec);
         let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
-        Ok(Effects { batches, answers: effects.answers, errands: effects.errands })
+        Ok(Effects { batches, answers: effects.responses, errands: effects.state_tasks })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {
@@ -87,7 +86,7 @@ impl Shard for klamm_coordinator::Shard {
         config.groups.offsets_commit_timeout_ms
     }
 
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<StateErrand>) {
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<StateTask>) {
         for errand in errands {
             task::spawn(share_state_changes::run(Arc::clone(slot), errand));
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_coordinator::share::ShareKey;
-use klamm_coordinator::{Shard, StateChange, StateErrand};
+use klamm_coordinator::{Shard, StateChange, StateTask};
 use klamm_protocol::ErrorCode;
 use tokio::task::JoinSet;
 
@@ -13,7 +13,7 @@ use crate::coordinators::Slot;
 use crate::share::Persister;
 
 /// Requests all changes concurrently, and reports to the shard when all have completed or the deadline has passed.
-pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateErrand) {
+pub(super) async fn run(slot: Arc<Slot<Shard>>, errand: StateTask) {
     let group: Arc<str> = errand.group_id.as_str().into();
     let mut report = errand.report();
     let mut asked = JoinSet::new();

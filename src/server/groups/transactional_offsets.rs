@@ -4,14 +4,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_coordinator::{Answer, Client, Request, TransactionalCommit};
+use klamm_coordinator::{Client, Request, Response, TransactionalCommit};
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Accepted, Partition, Writer};
 use klamm_storage::VerificationGuard;
 use klamm_types::ProducerId;
 
-use super::Groups;
-use crate::coordinators::{Asked, Asking};
+use super::GroupCoordinator;
+use crate::coordinators::{Asked, PendingOutcome};
 
 /// A transaction marker, ready to append.
 pub struct EndOfTransaction {
@@ -22,7 +22,7 @@ pub struct EndOfTransaction {
     pub batch: Bytes,
 }
 
-impl Groups {
+impl GroupCoordinator {
     /// Appends a transaction marker to a partition of `__consumer_offsets`, and completes the pending offsets.
     pub fn end_transaction(
         &self,
@@ -30,7 +30,7 @@ impl Groups {
         end: &EndOfTransaction,
     ) -> Result<(Arc<Partition>, Accepted), ErrorCode> {
         let slot = self.slot_at(partition_index)?;
-        let accepted = slot.append_foreign((end.writer, &end.batch), |shard| {
+        let accepted = slot.append_external((end.writer, &end.batch), |shard| {
             shard.end_transaction(end.producer_id, end.commits);
         })?;
         Ok((Arc::clone(&slot.partition), accepted))
@@ -38,20 +38,20 @@ impl Groups {
 
     /// Stores offsets as pending until their transaction ends. If `guard` is set, the log first checks that the
     /// transaction is verified.
-    pub fn ask_in_transaction(
+    pub fn commit_transactional_offsets(
         &self,
         (client, version): (Client, i16),
         commit: TransactionalCommit,
         guard: Option<Option<VerificationGuard>>,
-    ) -> Asking<Answer> {
+    ) -> PendingOutcome<Response> {
         let slot = match self.slot_of(&commit.request.group_id) {
             Ok(slot) => slot,
-            Err(code) => return Asking::Now(Err(code)),
+            Err(code) => return PendingOutcome::Now(Err(code)),
         };
         let producer = (commit.producer_id, commit.producer_epoch);
         let request = Request::TxnOffsetCommit(commit);
-        let asked = Asked { token: self.draw_token(), client, version, request };
-        slot.ask_where(asked, |partition| match guard {
+        let asked = Asked { token: self.next_token(), client, version, request };
+        slot.submit_if(asked, |partition| match guard {
             Some(guard) => partition.check_verified(producer, guard),
             None => Ok(()),
         })

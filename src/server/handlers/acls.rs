@@ -8,12 +8,12 @@ use klamm_protocol::messages::describe_acls_response::{
     AclDescription, DescribeAclsResource, DescribeAclsResponse,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Acl, AclFilter};
+use klamm_security::authorization::{Acl, AclFilter};
 
-use super::decided::AsksController;
+use super::decided::ControllerAccess;
 use crate::request::call::{Call, text};
 
-pub(crate) fn describe<S: AsksController>(service: &S, call: &Call) -> Result<Reply, DecodeError> {
+pub(crate) fn describe<S: ControllerAccess>(service: &S, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeAclsRequest = call.decode()?;
     if service.authorizer().is_none() {
         return Ok(refused(call, ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker."));

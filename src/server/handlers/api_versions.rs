@@ -36,7 +36,7 @@ pub fn handle(
     if call.version >= SOFTWARE_FROM && !(is_valid(software) && is_valid(version)) {
         return Ok(refused(call, ErrorCode::InvalidRequest));
     }
-    session.greet(software, version);
+    session.set_software(software, version);
     Ok(match goal_of(&request) {
         Err(code) => refused(call, code),
         Ok(Some(goal)) if goal != (core.cluster_id.as_str(), core.id.0) => {
@@ -58,7 +58,7 @@ pub fn of_controller(
 ) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
     // Quorum nodes send no software name, so it is not validated.
-    session.greet(&request.client_software_name, &request.client_software_version);
+    session.set_software(&request.client_software_name, &request.client_software_version);
     if let Err(code) = goal_of(&request) {
         return Ok(refused(call, code));
     }

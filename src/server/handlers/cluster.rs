@@ -1,12 +1,12 @@
 //! DescribeCluster (60), versions 0 to 2: the cluster id, the brokers and the controller.
 
-use klamm_metadata::Rights;
+use klamm_metadata::Authorization;
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::acl::CLUSTER_NAME;
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::acl::CLUSTER_NAME;
+use klamm_security::authorization::{Operation, ResourceType};
 
 use super::metadata::controller_id;
 use crate::core::Core;
@@ -55,7 +55,7 @@ pub(crate) fn describe_served(
         Some(asked) if asked == served => {
             fill(&mut response, &request);
             if request.include_cluster_authorized_operations {
-                response.cluster_authorized_operations = cluster_operations(&call.rights);
+                response.cluster_authorized_operations = cluster_operations(&call.authorization);
             }
         }
         Some(_) => {
@@ -71,9 +71,9 @@ pub(crate) fn describe_served(
 }
 
 /// The client's authorized operations on the cluster, if it may describe the cluster.
-pub(crate) fn cluster_operations(rights: &Rights) -> i32 {
-    match rights.cluster(Operation::Describe) {
-        Ok(()) => rights.operations(ResourceType::Cluster, CLUSTER_NAME),
+pub(crate) fn cluster_operations(authorization: &Authorization) -> i32 {
+    match authorization.cluster(Operation::Describe) {
+        Ok(()) => authorization.operations(ResourceType::Cluster, CLUSTER_NAME),
         Err(_) => 0,
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, DescribedConfig, Synonym, describe_client_metrics};
-use klamm_metadata::{ConfigResource as Resource, ConfigResourceType, Image, Rights};
+use klamm_metadata::{Authorization, ConfigResource as Resource, ConfigResourceType, Image};
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use klamm_protocol::messages::alter_configs_response;
@@ -19,7 +19,7 @@ use klamm_protocol::messages::incremental_alter_configs_response;
 use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use klamm_protocol::messages::list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::TopicName;
 
 use super::decided;
@@ -39,7 +39,7 @@ pub(crate) struct Described<'a> {
     pub config: &'a BrokerConfig,
 }
 
-pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe_configs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let (image, config) = (core.image(), core.config());
     describe_of(&Described { node_id: core.id.0, image: &image, config: &config }, call)
 }
@@ -47,15 +47,17 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 /// DescribeConfigs, versions 1 to 4, on a broker or a controller.
 pub(crate) fn describe_of(node: &Described<'_>, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeConfigsRequest = call.decode()?;
-    let results =
-        request.resources.iter().map(|resource| describe_resource(node, &call.rights, &request, resource));
+    let results = request
+        .resources
+        .iter()
+        .map(|resource| describe_resource(node, &call.authorization, &request, resource));
     let results = results.collect();
     Ok(call.reply(&DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }))
 }
 
 fn describe_resource(
     node: &Described<'_>,
-    rights: &Rights,
+    authorization: &Authorization,
     request: &DescribeConfigsRequest,
     resource: &DescribeConfigsResource,
 ) -> DescribeConfigsResult {
@@ -64,7 +66,8 @@ fn describe_resource(
         resource_name: resource.resource_name.clone(),
         ..DescribeConfigsResult::default()
     };
-    let allowed = rights.configs(Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
+    let allowed =
+        authorization.configs(Operation::DescribeConfigs, resource.resource_type, &resource.resource_name);
     match allowed.map_err(Failure::from).and_then(|()| settings_of(node, resource)) {
         Ok(described) => {
             let is_asked = |config: &DescribedConfig| match &resource.configuration_keys {
@@ -141,7 +144,7 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 }
 
 /// AlterConfigs, versions 0 to 2, forwarded to the controller.
-pub fn alter(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
         let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)?;
@@ -158,7 +161,7 @@ pub fn alter(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// IncrementalAlterConfigs, versions 0 and 1, forwarded to the controller.
-pub fn alter_incrementally(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
         let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)
@@ -180,7 +183,7 @@ fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Optio
     if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
         return None;
     }
-    if let Err(denied) = call.rights.cluster(Operation::AlterConfigs) {
+    if let Err(denied) = call.authorization.cluster(Operation::AlterConfigs) {
         return Some(denied.into());
     }
     if name.is_empty() || name.parse() == Ok(core.id.0) {
@@ -233,7 +236,7 @@ fn put_back<A>(answers: &mut Vec<A>, refused: Vec<(usize, A)>) {
 }
 
 /// ListConfigResources, versions 0 (client metrics subscriptions only) and 1.
-pub fn list_resources(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+pub fn list_config_resources(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListConfigResourcesRequest = call.decode()?;
     let asked = match (call.version, request.resource_types.as_slice()) {
         (0, _) => vec![ConfigResourceType::ClientMetrics.id()],

@@ -4,24 +4,24 @@ use klamm_coordinator::Client;
 use klamm_net::Reply;
 use klamm_protocol::{ErrorCode, Message, Str};
 
-use crate::coordinators::{Asking, Outcome};
+use crate::coordinators::{Outcome, PendingOutcome};
 use crate::request::call::Call;
 
 /// The client as group descriptions show it.
 pub fn client_of(call: &Call) -> Client {
     let host = call.peer.ip.map(|ip| format!("/{ip}")).unwrap_or_default();
-    Client { id: call.client_id(), host: Str::from(host), rights: call.rights.clone() }
+    Client { id: call.client_id(), host: Str::from(host), authorization: call.authorization.clone() }
 }
 
 /// Responds once the coordinator has.
 pub fn answer<A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
-    asking: Asking<A>,
+    asking: PendingOutcome<A>,
     finish: impl FnOnce(Outcome<A>) -> M + Send + 'static,
 ) -> Reply {
     match asking {
-        Asking::Now(outcome) => call.reply(&finish(outcome)),
-        Asking::Later(future) => {
+        PendingOutcome::Now(outcome) => call.reply(&finish(outcome)),
+        PendingOutcome::Later(future) => {
             call.forget_frame();
             Reply::Later(Box::pin(async move {
                 let outcome = future.await;
@@ -34,14 +34,14 @@ pub fn answer<A: Send + 'static, M: Message + Send + 'static>(
 /// Responds once every coordinator involved has.
 pub fn answer_all<T: Send + 'static, A: Send + 'static, M: Message + Send + 'static>(
     mut call: Call,
-    asked: Vec<(T, Asking<A>)>,
+    asked: Vec<(T, PendingOutcome<A>)>,
     finish: impl FnOnce(Vec<(T, Outcome<A>)>) -> M + Send + 'static,
 ) -> Reply {
     call.forget_frame();
-    if asked.iter().all(|(_, asking)| matches!(asking, Asking::Now(_))) {
+    if asked.iter().all(|(_, asking)| matches!(asking, PendingOutcome::Now(_))) {
         let outcomes = asked.into_iter().filter_map(|(of, asking)| match asking {
-            Asking::Now(outcome) => Some((of, outcome)),
-            Asking::Later(_) => None,
+            PendingOutcome::Now(outcome) => Some((of, outcome)),
+            PendingOutcome::Later(_) => None,
         });
         return call.reply(&finish(outcomes.collect()));
     }

@@ -28,31 +28,31 @@ use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::{DecodeError, Request};
-use klamm_security::rights::Authorizer;
+use klamm_security::authorization::Authorizer;
 
 use crate::request::call::Call;
 use crate::request::session::Session;
 
 /// The state behind a listener that can reach the controller.
-pub(crate) trait AsksController: Send + Sync + 'static {
+pub(crate) trait ControllerAccess: Send + Sync + 'static {
     fn controller(&self) -> &Controller;
 
     /// `None` if ACLs are not enforced.
     fn authorizer(&self) -> Option<&Arc<Authorizer>>;
 
     /// Resolves when this node has applied the current metadata image.
-    fn carried_out(&self) -> impl Future<Output = ()> + Send;
+    fn metadata_applied(&self) -> impl Future<Output = ()> + Send;
 }
 
 /// A request that the active controller handles.
-pub(crate) trait Decided: Request<Response: Send> + Send + 'static {
+pub(crate) trait ControllerRequest: Request<Response: Send> + Send + 'static {
     /// Sends it to the controller. `version` is that of the client's request.
     fn ask(self, controller: &Controller, version: i16) -> impl Future<Output = Self::Response> + Send;
 }
 
 macro_rules! decided {
     ($($request:ty => $method:ident,)*) => {$(
-        impl Decided for $request {
+        impl ControllerRequest for $request {
             async fn ask(self, controller: &Controller, _: i16) -> Self::Response {
                 controller.$method(self).await
             }
@@ -84,8 +84,8 @@ decided! {
     UnregisterControllerRequest => unregister_controller,
 }
 
-/// The handler of every [`Decided`] request.
-pub(crate) fn decide<R: Decided, S: AsksController>(
+/// The handler of every [`ControllerRequest`] request.
+pub(crate) fn decide<R: ControllerRequest, S: ControllerAccess>(
     service: &Arc<S>,
     _: &mut Session,
     call: Call,
@@ -96,7 +96,7 @@ pub(crate) fn decide<R: Decided, S: AsksController>(
 
 /// Sends `request` to the controller, lets `finish` amend the response, and responds. Without a request, `finish`
 /// starts from an empty response.
-pub(crate) fn answer<R: Decided, S: AsksController>(
+pub(crate) fn answer<R: ControllerRequest, S: ControllerAccess>(
     service: &Arc<S>,
     mut call: Call,
     request: Option<R>,
@@ -111,7 +111,7 @@ pub(crate) fn answer<R: Decided, S: AsksController>(
             None => R::Response::default(),
         };
         finish(&mut response);
-        service.carried_out().await;
+        service.metadata_applied().await;
         call.answer(&response)
     }))
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_metadata::rights::AllowedTopic;
+use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
 use klamm_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsRequest};
 use klamm_protocol::messages::delete_records_response::{
@@ -11,7 +11,7 @@ use klamm_protocol::messages::delete_records_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode};
 use klamm_replication::{Partition, Waiter};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::{Offset, TopicName, duration_of_ms};
 use tokio::task::spawn_blocking;
 
@@ -26,7 +26,7 @@ const HIGH_WATERMARK: i64 = -1;
 pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteRecordsRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
-        let allowed = call.rights.topic(Operation::Delete, &topic.name).map_err(ErrorCode::from);
+        let allowed = call.authorization.topic(Operation::Delete, &topic.name).map_err(ErrorCode::from);
         let trim = |asked| allowed.and_then(|topic| trim(core, topic, asked));
         let trimmed = topic.partitions.iter().map(|asked| (asked.partition_index, trim(asked)));
         (topic.name.detached(), trimmed.collect::<Vec<_>>())
@@ -85,7 +85,11 @@ impl Trimmed {
     }
 }
 
-fn trim(core: &Core, topic: AllowedTopic<'_>, asked: &DeleteRecordsPartition) -> Result<Trimmed, ErrorCode> {
+fn trim(
+    core: &Core,
+    topic: AuthorizedTopic<'_>,
+    asked: &DeleteRecordsPartition,
+) -> Result<Trimmed, ErrorCode> {
     if TopicName::new(&topic).is_ok_and(|name| name.is_internal()) {
         return Err(ErrorCode::InvalidTopicException);
     }

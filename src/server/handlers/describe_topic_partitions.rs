@@ -10,10 +10,10 @@ use klamm_protocol::messages::describe_topic_partitions_response::{
     DescribeTopicPartitionsResponseTopic,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::TopicName;
 
-use super::partition_state::{Standing, Standings};
+use super::partition_state::{PartitionState, PartitionStates};
 use crate::core::Core;
 use crate::request::call::{Call, text};
 
@@ -30,7 +30,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let mut response = page(core, &image, &names, cursor, limit);
     for topic in response.topics.iter_mut().filter(|topic| topic.error_code == 0) {
         let name = topic.name.as_deref().unwrap_or_default();
-        topic.topic_authorized_operations = call.rights.operations(ResourceType::Topic, name);
+        topic.topic_authorized_operations = call.authorization.operations(ResourceType::Topic, name);
     }
     let from = cursor.map_or("", |(name, _)| name);
     let hidden = hidden.into_iter().filter(|(name, _)| *name >= from);
@@ -46,13 +46,14 @@ fn names_for<'a>(
 ) -> (BTreeSet<&'a str>, BTreeMap<&'a str, ErrorCode>) {
     if request.topics.is_empty() {
         let names = image.topics().iter().map(|topic| topic.name.as_str());
-        let is_seen = |name: &&str| call.rights.has(Operation::Describe, (ResourceType::Topic, name));
+        let is_seen =
+            |name: &&str| call.authorization.allows(Operation::Describe, (ResourceType::Topic, name));
         return (names.filter(is_seen).collect(), BTreeMap::new());
     }
     let mut hidden = BTreeMap::new();
     let mut names: BTreeSet<&str> = request.topics.iter().map(|topic| topic.name.as_str()).collect();
     names.retain(|name| {
-        let denied = call.rights.topic(Operation::Describe, name).err();
+        let denied = call.authorization.topic(Operation::Describe, name).err();
         hidden.extend(denied.map(|denied| (*name, denied.into())));
         !hidden.contains_key(name)
     });
@@ -80,7 +81,7 @@ fn page(
             Some(topic) => {
                 let mut partitions = topic.partitions.range(first..);
                 let taken = partitions.by_ref().take(left);
-                let standings = Standings::of(core, image, topic);
+                let standings = PartitionStates::of(core, image, topic);
                 let described: Vec<_> = taken
                     .map(|(&index, partition)| {
                         describe(standings.partition(index, partition), index, partition)
@@ -130,7 +131,7 @@ fn refused(name: &str, error: ErrorCode) -> DescribeTopicPartitionsResponseTopic
 }
 
 fn describe(
-    standing: Standing,
+    standing: PartitionState,
     partition_index: i32,
     partition: &PartitionRegistration,
 ) -> DescribeTopicPartitionsResponsePartition {

@@ -7,13 +7,13 @@ use klamm_protocol::messages::elect_leaders_response::{
     ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
 };
 
-use super::decided::Decided;
+use super::decided::ControllerRequest;
 use crate::request::call::text;
 
 /// The first version with a top-level error code.
 const WHOLE_REFUSED_FROM: i16 = 1;
 
-impl Decided for ElectLeadersRequest {
+impl ControllerRequest for ElectLeadersRequest {
     /// As in Kafka, a top-level error is repeated for each requested partition, because version 0 has no other field
     /// for it.
     async fn ask(self, controller: &Controller, version: i16) -> ElectLeadersResponse {

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_metadata::Rights;
-use klamm_metadata::rights::{Allowed, AllowedTopic};
+use klamm_metadata::Authorization;
+use klamm_metadata::authorization::{Authorized, AuthorizedTopic};
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{
@@ -25,7 +25,7 @@ use klamm_replication::{
     FetchItem, Isolation, Outcome, Partition, PartitionError, ReadOutcome, ReadSpec, ReplicaFetch, Topic,
     TopicKey, Waiter,
 };
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_storage::Region;
 use klamm_types::{Offset, Uuid, duration_of_ms};
 
@@ -102,16 +102,17 @@ impl Fetch {
             _ => None,
         };
         // Fetching as a follower requires CLUSTER_ACTION.
-        let rights = if replica.is_some() { call.rights.as_broker() } else { Ok(call.rights.clone()) };
-        let rights = rights.map_err(|_| ErrorCode::TopicAuthorizationFailed);
-        if replica.is_some() && rights.is_ok() {
+        let authorization =
+            if replica.is_some() { call.authorization.as_broker() } else { Ok(call.authorization.clone()) };
+        let authorization = authorization.map_err(|_| ErrorCode::TopicAuthorizationFailed);
+        if replica.is_some() && authorization.is_ok() {
             // Replication has its own throttles.
             call.charge = None;
         }
         let mut found = Vec::with_capacity(context.items.len());
         for items in context.items.chunk_by(|one, other| one.topic == other.topic) {
-            let topic = match &rights {
-                Ok(rights) => find_topic(broker, rights, items, call.version),
+            let topic = match &authorization {
+                Ok(authorization) => find_topic(broker, authorization, items, call.version),
                 Err(code) => Err(*code),
             };
             found.extend(items.iter().map(|item| find_partition(broker, &topic, item)));
@@ -255,7 +256,7 @@ impl Fetch {
                 Err(
                     ErrorCode::CorruptMessage | ErrorCode::KafkaStorageError | ErrorCode::UnknownServerError,
                 ) => {
-                    partition.traffic().refused_fetch();
+                    partition.traffic().record_failed_fetch();
                 }
                 Ok(_) | Err(_) => partition.traffic().fetched(0),
             }
@@ -372,22 +373,22 @@ fn key_of(name: &Str, id: Uuid, version: i16) -> TopicKey {
 enum Readable<'a> {
     Here(Arc<Topic>),
     /// It has no replica on this broker.
-    Absent(AllowedTopic<'a>),
+    Absent(AuthorizedTopic<'a>),
 }
 
 /// Looks up and authorizes the topic that all `items` belong to.
 fn find_topic<'a>(
     broker: &Broker,
-    rights: &Rights,
+    authorization: &Authorization,
     items: &'a [FetchItem],
     version: i16,
 ) -> Result<Readable<'a>, ErrorCode> {
     let key = &items[0].topic;
     if version >= TOPIC_IDS_FROM {
         let topic = broker.core.topic_by_id(key.id).ok_or(ErrorCode::UnknownTopicId)?;
-        return Ok(Readable::Here(topic.for_client(rights, Operation::Read, items.len())?));
+        return Ok(Readable::Here(topic.for_client(authorization, Operation::Read, items.len())?));
     }
-    let name = rights.topic_with(Operation::Read, &key.name, items.len())?;
+    let name = authorization.topic_with(Operation::Read, &key.name, items.len())?;
     Ok(broker.core.topic_by_name(name).map_or(Readable::Absent(name), Readable::Here))
 }
 
@@ -399,14 +400,14 @@ fn find_partition(
     match topic {
         Ok(Readable::Here(topic)) => match topic.partition(item.partition) {
             Some(partition) => Ok(Arc::clone(partition)),
-            None => Err(absence_code(broker, Allowed::by_broker(&topic.text), item.partition)),
+            None => Err(absence_code(broker, Authorized::by_broker(&topic.text), item.partition)),
         },
         Ok(Readable::Absent(name)) => Err(absence_code(broker, *name, item.partition)),
         Err(code) => Err(*code),
     }
 }
 
-fn absence_code(broker: &Broker, topic: AllowedTopic<'_>, index: i32) -> ErrorCode {
+fn absence_code(broker: &Broker, topic: AuthorizedTopic<'_>, index: i32) -> ErrorCode {
     broker.core.partition(topic, index).err().unwrap_or(ErrorCode::NotLeaderOrFollower)
 }
 

@@ -7,12 +7,12 @@ use klamm_coordinator::Shard as GroupShard;
 use klamm_coordinator::share::ShareKey;
 use klamm_coordinator::share::state::Shard as ShareShard;
 use klamm_coordinator::transactions::Shard as TransactionShard;
-use klamm_metadata::Rights;
+use klamm_metadata::Authorization;
 use klamm_net::Reply;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use crate::broker::Broker;
 use crate::coordinators::{Shard as _, coordinator_of};
@@ -28,20 +28,20 @@ const GROUP: i8 = 0;
 const TRANSACTION: i8 = 1;
 const SHARE: i8 = 2;
 
-pub fn find(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: FindCoordinatorRequest = call.decode()?;
     call.forget_frame();
     let is_there = topic_of(request.key_type, call.version)
         .is_none_or(|topic| broker.core.image().topic(topic).is_some());
-    if is_there || !may_find_some(&call.rights, &request) {
+    if is_there || !may_find_some(&call.authorization, &request) {
         return Ok(call.reply(&respond(broker, &call, request)));
     }
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
         match request.key_type {
-            TRANSACTION => broker.transactions.make_topic().await,
-            SHARE => broker.share_states.make_topic().await,
-            _ => broker.groups.make_topic().await,
+            TRANSACTION => broker.transactions.ensure_topic().await,
+            SHARE => broker.share_states.ensure_topic().await,
+            _ => broker.groups.ensure_topic().await,
         }
         call.answer(&respond(&broker, &call, request))
     })))
@@ -58,15 +58,16 @@ fn topic_of(key_type: i8, version: i16) -> Option<&'static str> {
 }
 
 /// Whether the client is authorized for at least one of its keys.
-fn may_find_some(rights: &Rights, request: &FindCoordinatorRequest) -> bool {
+fn may_find_some(authorization: &Authorization, request: &FindCoordinatorRequest) -> bool {
     if request.key_type == SHARE {
         let is_key = |key: &Str| ShareKey::parse(key).is_some();
-        return rights.may(Operation::ClusterAction) && request.coordinator_keys.iter().any(is_key);
+        return authorization.allows_on_cluster(Operation::ClusterAction)
+            && request.coordinator_keys.iter().any(is_key);
     }
     let kind =
         if request.key_type == TRANSACTION { ResourceType::TransactionalId } else { ResourceType::Group };
     let mut keys = request.coordinator_keys.iter().chain([&request.key]);
-    keys.any(|key| rights.has(Operation::Describe, (kind, key)))
+    keys.any(|key| authorization.allows(Operation::Describe, (kind, key)))
 }
 
 fn respond(broker: &Broker, call: &Call, request: FindCoordinatorRequest) -> FindCoordinatorResponse {
@@ -108,17 +109,17 @@ fn no_share_key() -> (ErrorCode, String) {
     (ErrorCode::InvalidRequest, "the key of a share partition must be GROUP:TOPIC_ID:PARTITION".to_owned())
 }
 
-type Place = (i32, Str, i32);
+type Endpoint = (i32, Str, i32);
 
-fn locate(broker: &Broker, call: &Call, key_type: i8, key: &str) -> Result<Place, (ErrorCode, String)> {
+fn locate(broker: &Broker, call: &Call, key_type: i8, key: &str) -> Result<Endpoint, (ErrorCode, String)> {
     let Some(topic) = topic_of(key_type, call.version) else {
         let message = "the key type must be 0 (group), 1 (transaction) or, from version 6 on, 2 (share)";
         return Err((ErrorCode::InvalidRequest, message.to_owned()));
     };
     let denied = match key_type {
-        TRANSACTION => call.rights.transactional_id(Operation::Describe, key).err(),
-        SHARE => call.rights.cluster(Operation::ClusterAction).err(),
-        _ => call.rights.group(Operation::Describe, key).err(),
+        TRANSACTION => call.authorization.transactional_id(Operation::Describe, key).err(),
+        SHARE => call.authorization.cluster(Operation::ClusterAction).err(),
+        _ => call.authorization.group(Operation::Describe, key).err(),
     };
     if let Some(denied) = denied {
         let message = denied.to_string();

@@ -3,7 +3,7 @@
 
 use std::collections::HashSet;
 
-use klamm_metadata::rights::AllowedTopic;
+use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
 use klamm_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use klamm_protocol::messages::list_offsets_response::{
@@ -11,7 +11,7 @@ use klamm_protocol::messages::list_offsets_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode};
 use klamm_replication::{Isolation, Partition, PartitionError};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_storage::{Log, TimestampOffset};
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -60,7 +60,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let mut response = ListOffsetsResponse::default();
     for topic in &request.topics {
         let mut partitions = Vec::with_capacity(topic.partitions.len());
-        let allowed = call.rights.topic(Operation::Describe, &topic.name).map_err(ErrorCode::from);
+        let allowed = call.authorization.topic(Operation::Describe, &topic.name).map_err(ErrorCode::from);
         for asked in &topic.partitions {
             let answer = if seen.insert((topic.name.clone(), asked.partition_index)) {
                 look_up(core, allowed, asked, reader)
@@ -80,7 +80,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 
 fn look_up(
     core: &Core,
-    topic: Result<AllowedTopic<'_>, ErrorCode>,
+    topic: Result<AuthorizedTopic<'_>, ErrorCode>,
     asked: &ListOffsetsPartition,
     reader: Reader,
 ) -> Result<Found, ErrorCode> {
@@ -94,7 +94,7 @@ fn look_up(
     };
     let found = match reader.is_debugger {
         true => partition.with_log(asked.current_leader_epoch, look),
-        false => partition.with_led_log(asked.current_leader_epoch, look),
+        false => partition.with_leader_log(asked.current_leader_epoch, look),
     };
     let (found, is_behind) = found.map_err(|error| error_map::of_partition(&error))?;
     // A newly elected leader's high watermark may still be behind.

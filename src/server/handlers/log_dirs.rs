@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_metadata::rights::Allowed;
+use klamm_metadata::authorization::Authorized;
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_response::{
@@ -18,8 +18,8 @@ use klamm_protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResponse, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_replication::{PartitionError, Places};
-use klamm_storage::{LogDirectory, folder_name_for_future};
+use klamm_replication::{PartitionError, ReplicaLogDirs};
+use klamm_storage::{LogDirectory, dir_name_for_future};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
 use tracing::warn;
@@ -32,22 +32,25 @@ use crate::tasks::mover::Mover;
 type Partitions = BTreeMap<TopicName, Vec<DescribeLogDirsPartition>>;
 
 /// Describes every log directory, including failed ones.
-pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
+pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeLogDirsRequest = call.decode()?;
     let asked = core.partitions.all().into_iter().filter(|partition| {
         let id = partition.id();
         is_asked(&request, id.topic.as_str(), id.partition)
     });
     // Read each partition's location once, or a replica that moves meanwhile could be missing from both directories.
-    let logs: Vec<(TopicPartition, Places)> =
-        asked.map(|partition| (partition.id().clone(), partition.places())).collect();
+    let logs: Vec<(TopicPartition, ReplicaLogDirs)> =
+        asked.map(|partition| (partition.id().clone(), partition.log_dirs())).collect();
     let working = core.directories.log_dirs().map(|directory| describe_one(directory, &logs));
     let failed = core.directories.failed().iter().map(|(path, _)| offline(path));
     let results = working.chain(failed).collect();
     Ok(call.reply(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }))
 }
 
-fn describe_one(directory: &LogDirectory, logs: &[(TopicPartition, Places)]) -> DescribeLogDirsResult {
+fn describe_one(
+    directory: &LogDirectory,
+    logs: &[(TopicPartition, ReplicaLogDirs)],
+) -> DescribeLogDirsResult {
     let Ok(space) = directory.space() else { return offline(directory.path()) };
     let topics = partitions_of(directory.path(), logs).into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
@@ -62,7 +65,7 @@ fn describe_one(directory: &LogDirectory, logs: &[(TopicPartition, Places)]) -> 
     }
 }
 
-fn partitions_of(directory: &Path, logs: &[(TopicPartition, Places)]) -> Partitions {
+fn partitions_of(directory: &Path, logs: &[(TopicPartition, ReplicaLogDirs)]) -> Partitions {
     let mut found = Partitions::new();
     for (id, places) in logs {
         let mut add = |size: u64, offset_lag: i64, is_future_key: bool| {
@@ -84,7 +87,11 @@ fn partitions_of(directory: &Path, logs: &[(TopicPartition, Places)]) -> Partiti
     found
 }
 
-pub fn alter(core: &Arc<Core>, mover: &Arc<Mover>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_replica_log_dirs(
+    core: &Arc<Core>,
+    mover: &Arc<Mover>,
+    mut call: Call,
+) -> Result<Reply, DecodeError> {
     let request: AlterReplicaLogDirsRequest = call.decode()?;
     call.forget_frame();
     let (core, mover) = (Arc::clone(core), Arc::clone(mover));
@@ -132,7 +139,7 @@ fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -
     let id = TopicName::new(topic)
         .map_err(|error| failure(ErrorCode::InvalidTopicException, error.to_string()))
         .map(|name| TopicPartition::new(name, index))?;
-    if folder_name_for_future(&id, Uuid::ZERO).is_none() {
+    if dir_name_for_future(&id, Uuid::ZERO).is_none() {
         let why = format!("the topic name in {id} is too long for the directory name of a future replica");
         return Err(failure(ErrorCode::InvalidTopicException, why));
     }
@@ -146,7 +153,7 @@ fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -
             }
         });
     };
-    let partition = core.partition(Allowed::by_broker(topic), index).map_err(|code| match code {
+    let partition = core.partition(Authorized::by_broker(topic), index).map_err(|code| match code {
         ErrorCode::NotLeaderOrFollower => {
             failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of the partition".to_owned())
         }

@@ -3,18 +3,18 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::{Image, Rights, Topic};
+use klamm_metadata::{Authorization, Image, Topic};
 use klamm_net::Reply;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::TopicName;
 
 use super::cluster::cluster_operations;
-use super::partition_state::Standings;
+use super::partition_state::PartitionStates;
 use super::topics;
 use crate::core::Core;
 use crate::request::call::{Call, text};
@@ -28,7 +28,7 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
     if let Some(error) = refuse(&request, call.version) {
         return Ok(call.reply(&refusal(&request, error)));
     }
-    let (missing, refused) = to_create(core, &call.rights, &request);
+    let (missing, refused) = to_create(core, &call.authorization, &request);
     if missing.is_empty() {
         return Ok(call.reply(&respond(core, &call, &request, &refused)));
     }
@@ -65,7 +65,11 @@ fn refusal(request: &MetadataRequest, error: ErrorCode) -> MetadataResponse {
 }
 
 /// The missing topics to create automatically, and those that the client is not authorized to create.
-fn to_create(core: &Core, rights: &Rights, request: &MetadataRequest) -> (Vec<TopicName>, Vec<TopicName>) {
+fn to_create(
+    core: &Core,
+    authorization: &Authorization,
+    request: &MetadataRequest,
+) -> (Vec<TopicName>, Vec<TopicName>) {
     if !request.allow_auto_topic_creation || !core.config().auto_create_topics_enable {
         return Default::default();
     }
@@ -74,26 +78,26 @@ fn to_create(core: &Core, rights: &Rights, request: &MetadataRequest) -> (Vec<To
     let names = asked.iter().filter(|topic| topic.topic_id.is_zero()).filter_map(|topic| topic.name.as_ref());
     let mut missing: Vec<TopicName> = names
         .filter(|name| image.topic(name).is_none())
-        .filter(|name| rights.has(Operation::Describe, (ResourceType::Topic, name)))
+        .filter(|name| authorization.allows(Operation::Describe, (ResourceType::Topic, name)))
         .filter_map(|name| TopicName::new(name).ok())
         .collect();
     missing.sort();
     missing.dedup();
-    if missing.is_empty() || rights.may(Operation::Create) {
+    if missing.is_empty() || authorization.allows_on_cluster(Operation::Create) {
         return (missing, Vec::new());
     }
-    missing.into_iter().partition(|name| rights.topic(Operation::Create, name.as_str()).is_ok())
+    missing.into_iter().partition(|name| authorization.topic(Operation::Create, name.as_str()).is_ok())
 }
 
 /// `refused` lists the missing topics that the client is not authorized to create.
 fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[TopicName]) -> MetadataResponse {
-    let (image, rights) = (core.image(), &call.rights);
+    let (image, authorization) = (core.image(), &call.authorization);
     let mut topics: Vec<MetadataResponseTopic> = match &request.topics {
         Some(asked) if !(asked.is_empty() && call.version == 0) => {
-            asked.iter().map(|topic| describe_asked(core, &image, rights, topic)).collect()
+            asked.iter().map(|topic| describe_asked(core, &image, authorization, topic)).collect()
         }
         _ => {
-            let is_seen = |name| rights.has(Operation::Describe, (ResourceType::Topic, name));
+            let is_seen = |name| authorization.allows(Operation::Describe, (ResourceType::Topic, name));
             let seen = image.topics().iter().filter(|topic| is_seen(topic.name.as_str()));
             seen.map(|topic| describe(core, &image, topic)).collect()
         }
@@ -102,7 +106,7 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[Topic
     for topic in &mut topics {
         let name = topic.name.as_deref().unwrap_or_default();
         if topic.error_code == 0 && request.include_topic_authorized_operations {
-            topic.topic_authorized_operations = rights.operations(ResourceType::Topic, name);
+            topic.topic_authorized_operations = authorization.operations(ResourceType::Topic, name);
         } else if topic.error_code != 0 && is_refused(name) {
             topic.error_code = ErrorCode::TopicAuthorizationFailed.code();
         }
@@ -115,7 +119,7 @@ fn respond(core: &Core, call: &Call, request: &MetadataRequest, refused: &[Topic
         ..MetadataResponse::default()
     };
     if request.include_cluster_authorized_operations {
-        response.cluster_authorized_operations = cluster_operations(rights);
+        response.cluster_authorized_operations = cluster_operations(authorization);
     }
     response
 }
@@ -146,7 +150,7 @@ fn brokers(image: &Image, call: &Call) -> Vec<MetadataResponseBroker> {
 fn describe_asked(
     core: &Core,
     image: &Image,
-    rights: &Rights,
+    authorization: &Authorization,
     asked: &MetadataRequestTopic,
 ) -> MetadataResponseTopic {
     let (found, name) = match &asked.name {
@@ -156,7 +160,7 @@ fn describe_asked(
             (found, found.map(|topic| topic.name.as_str()))
         }
     };
-    let denied = name.and_then(|name| rights.topic(Operation::Describe, name).err());
+    let denied = name.and_then(|name| authorization.topic(Operation::Describe, name).err());
     if let (Some(topic), None) = (found, &denied) {
         return describe(core, image, topic);
     }
@@ -175,7 +179,7 @@ fn describe_asked(
 }
 
 fn describe(core: &Core, image: &Image, topic: &Topic) -> MetadataResponseTopic {
-    let standings = Standings::of(core, image, topic);
+    let standings = PartitionStates::of(core, image, topic);
     let partitions = topic.partitions.iter().map(|(&index, partition)| {
         let standing = standings.partition(index, partition);
         MetadataResponsePartition {

@@ -1,7 +1,7 @@
 //! OffsetForLeaderEpoch (23), versions 2 to 4, which clients use to detect log truncation (KIP-320).
 
-use klamm_metadata::Rights;
-use klamm_metadata::rights::AllowedTopic;
+use klamm_metadata::Authorization;
+use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition,
@@ -10,7 +10,7 @@ use klamm_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
 use klamm_protocol::{DecodeError, ErrorCode};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_storage::EpochEnd;
 use klamm_types::LeaderEpoch;
 
@@ -22,10 +22,10 @@ use crate::request::call::Call;
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: OffsetForLeaderEpochRequest = call.decode()?;
     let mut response = OffsetForLeaderEpochResponse::default();
-    let is_broker = call.rights.may(Operation::ClusterAction);
-    let rights = if is_broker { &Rights::ALL } else { &call.rights };
+    let is_broker = call.authorization.allows_on_cluster(Operation::ClusterAction);
+    let authorization = if is_broker { &Authorization::ALL } else { &call.authorization };
     for topic in &request.topics {
-        let allowed = rights.topic(Operation::Describe, &topic.topic).map_err(ErrorCode::from);
+        let allowed = authorization.topic(Operation::Describe, &topic.topic).map_err(ErrorCode::from);
         let partitions = topic.partitions.iter().map(|asked| look_up(core, allowed, asked));
         response.topics.push(OffsetForLeaderTopicResult {
             topic: topic.topic.clone(),
@@ -38,7 +38,7 @@ pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 
 fn look_up(
     core: &Core,
-    topic: Result<AllowedTopic<'_>, ErrorCode>,
+    topic: Result<AuthorizedTopic<'_>, ErrorCode>,
     asked: &OffsetForLeaderPartition,
 ) -> EpochEndOffset {
     let mut answer = EpochEndOffset { partition: asked.partition, ..EpochEndOffset::default() };
@@ -54,12 +54,12 @@ fn look_up(
 
 fn find(
     core: &Core,
-    topic: AllowedTopic<'_>,
+    topic: AuthorizedTopic<'_>,
     asked: &OffsetForLeaderPartition,
 ) -> Result<EpochEnd, ErrorCode> {
     let partition = core.partition(topic, asked.partition)?;
     let requested = LeaderEpoch(asked.leader_epoch);
     partition
-        .with_led_log(asked.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
+        .with_leader_log(asked.current_leader_epoch, |log| Ok(log.epoch_end_offset(requested)))
         .map_err(|error| error_map::of_partition(&error))
 }

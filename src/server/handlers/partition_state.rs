@@ -10,7 +10,7 @@ use klamm_replication::{PartitionError, Topic as LocalTopic};
 use crate::core::Core;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Standing {
+pub(crate) struct PartitionState {
     /// `LeaderNotAvailable` if there is no leader.
     pub(crate) error: ErrorCode,
     /// -1 if there is no leader.
@@ -19,21 +19,21 @@ pub(crate) struct Standing {
     pub(crate) offline_replicas: Vec<i32>,
 }
 
-pub(crate) struct Standings<'a> {
+pub(crate) struct PartitionStates<'a> {
     image: &'a Image,
     node: i32,
     here: Option<Arc<LocalTopic>>,
 }
 
-impl<'a> Standings<'a> {
+impl<'a> PartitionStates<'a> {
     pub(crate) fn of(core: &Core, image: &'a Image, topic: &Topic) -> Self {
         Self { image, node: core.id.0, here: core.partitions.topic_by_id(topic.id) }
     }
 
-    pub(crate) fn partition(&self, index: i32, partition: &PartitionRegistration) -> Standing {
+    pub(crate) fn partition(&self, index: i32, partition: &PartitionRegistration) -> PartitionState {
         let is_offline = |replica: &i32| self.is_offline(*replica, index, partition);
         let has_leader = self.is_alive(partition.leader) && !is_offline(&partition.leader);
-        Standing {
+        PartitionState {
             error: if has_leader { ErrorCode::None } else { ErrorCode::LeaderNotAvailable },
             leader: if has_leader { partition.leader } else { -1 },
             offline_replicas: partition.replicas.iter().copied().filter(is_offline).collect(),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::rights::{AllowedTopic, Denied};
+use klamm_metadata::authorization::{AuthorizationError, AuthorizedTopic};
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_producers_request::DescribeProducersRequest;
 use klamm_protocol::messages::describe_producers_response::{
@@ -11,21 +11,21 @@ use klamm_protocol::messages::describe_producers_response::{
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use klamm_protocol::{DecodeError, ErrorCode};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_storage::ActiveProducer;
 use klamm_types::{ProducerId, TopicName};
 
 use crate::core::Core;
 use crate::core::error_map;
 use crate::request::call::{Call, text};
-use crate::transactions::Transactions;
+use crate::transactions::TransactionCoordinator;
 
 /// Assigns a new producer id to an idempotent producer.
 pub fn init(
-    coordinator: &Transactions,
+    coordinator: &TransactionCoordinator,
     mut call: Call,
     request: &InitProducerIdRequest,
-    allowed: Result<(), Denied>,
+    allowed: Result<(), AuthorizationError>,
 ) -> Reply {
     call.forget_frame();
     if let Err(denied) = allowed {
@@ -58,7 +58,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeProducersRequest = call.decode()?;
     let topics = request.topics.iter().map(|topic| {
         let is_a_name = TopicName::new(&topic.name).map_err(|_| ErrorCode::InvalidTopicException);
-        let allowed = is_a_name.and_then(|_| Ok(call.rights.topic(Operation::Read, &topic.name)?));
+        let allowed = is_a_name.and_then(|_| Ok(call.authorization.topic(Operation::Read, &topic.name)?));
         let partitions = topic.partition_indexes.iter().map(|&index| describe_one(core, allowed, index));
         TopicResponse {
             name: topic.name.clone(),
@@ -72,7 +72,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
 
 fn describe_one(
     core: &Core,
-    topic: Result<AllowedTopic<'_>, ErrorCode>,
+    topic: Result<AuthorizedTopic<'_>, ErrorCode>,
     partition_index: i32,
 ) -> PartitionResponse {
     let mut response = PartitionResponse { partition_index, ..PartitionResponse::default() };

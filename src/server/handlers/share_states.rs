@@ -6,37 +6,36 @@ use std::sync::Arc;
 
 use klamm_coordinator::is_group_id;
 use klamm_coordinator::share::ShareKey;
-use klamm_coordinator::share::state::{Refusal, Request, StateApi};
+use klamm_coordinator::share::state::{Request, StateApi, StateError};
 use klamm_net::Reply;
 use klamm_protocol::DecodeError;
 
 use super::coordinated::answer_all;
-use crate::coordinators::Asking;
+use crate::coordinators::PendingOutcome;
 use crate::request::call::Call;
-use crate::share::ShareStates;
+use crate::share::ShareCoordinator;
 
 /// Passes each partition of the request to its shard.
-pub fn handle<A: StateApi>(coordinator: &ShareStates, call: Call) -> Result<Reply, DecodeError> {
+pub fn handle<A: StateApi>(coordinator: &ShareCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: A = call.decode()?;
     if !is_group_id(request.group()) {
         // As in Kafka: the response has no top-level error code.
-        return Ok(call.reply(&A::answering(Vec::new())));
+        return Ok(call.reply(&A::build_response(Vec::new())));
     }
     let group: Arc<str> = request.group().into();
-    let asked = request.asked().into_iter().map(|((topic_id, partition), state)| {
+    let asked = request.request_entries().into_iter().map(|((topic_id, partition), state)| {
         let key = ShareKey { group: Arc::clone(&group), topic_id, partition };
         let asking = match state {
-            Ok(state) => {
-                coordinator.ask_as_broker(&key.to_string(), Request { operation: A::OPERATION, key, state })
-            }
-            Err(refusal) => Asking::Now(Ok(Err(refusal))),
+            Ok(state) => coordinator
+                .submit_as_broker(&key.to_string(), Request { operation: A::OPERATION, key, state }),
+            Err(refusal) => PendingOutcome::Now(Ok(Err(refusal))),
         };
         ((topic_id, partition), asking)
     });
     Ok(answer_all(call, asked.collect(), |outcomes| {
         let answers = outcomes
             .into_iter()
-            .map(|(place, outcome)| (place, outcome.unwrap_or_else(|code| Err(Refusal::Code(code)))));
-        A::answering(answers.collect())
+            .map(|(place, outcome)| (place, outcome.unwrap_or_else(|code| Err(StateError::Code(code)))));
+        A::build_response(answers.collect())
     }))
 }

@@ -14,16 +14,16 @@ use klamm_protocol::messages::describe_delegation_token_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::TokenKey;
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
-use super::decided::Decided;
+use super::decided::ControllerRequest;
 use crate::core::Core;
 use crate::request::call::{Call, code};
 
 /// The first version of both responses that names the token's requester.
 const REQUESTERS_FROM: i16 = 3;
 
-impl Decided for CreateDelegationTokenRequest {
+impl ControllerRequest for CreateDelegationTokenRequest {
     async fn ask(self, controller: &Controller, version: i16) -> CreateDelegationTokenResponse {
         let mut answer = controller.create_delegation_token(self).await;
         if version < REQUESTERS_FROM {
@@ -40,7 +40,7 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
         let error_code = code(error);
         Ok(call.reply(&DescribeDelegationTokenResponse { error_code, ..Default::default() }))
     };
-    if !call.peer.principal.may_ask_for_tokens() {
+    if !call.peer.principal.allows_token_requests() {
         return refused(ErrorCode::DelegationTokenRequestNotAllowed);
     }
     let Some(key) = core.controller.token_key() else {
@@ -55,8 +55,10 @@ pub fn describe(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let is_seen = |token: &&DelegationTokenRecord| {
         owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| concerns(token, owner)))
             && (concerns(token, &asker)
-                || call.rights.has(Operation::Describe, (ResourceType::DelegationToken, &token.token_id))
-                || call.rights.has(Operation::DescribeTokens, (ResourceType::User, &token.owner)))
+                || call
+                    .authorization
+                    .allows(Operation::Describe, (ResourceType::DelegationToken, &token.token_id))
+                || call.authorization.allows(Operation::DescribeTokens, (ResourceType::User, &token.owner)))
     };
     let image = core.image();
     let tokens = image.delegation_tokens().values().filter(is_seen);

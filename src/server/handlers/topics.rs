@@ -39,5 +39,5 @@ pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<Topi
             ),
         }
     }
-    core.partitions_made().await;
+    core.metadata_applied().await;
 }

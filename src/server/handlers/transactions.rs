@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use klamm_coordinator::transactions::{Answer, Request, join_results, split_request};
+use klamm_coordinator::transactions::{Request, Response, join_results, split_request};
 use klamm_net::Reply;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
@@ -22,10 +22,10 @@ use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::messages::list_transactions_response::ListTransactionsResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Message, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use crate::broker::Broker;
-use crate::coordinators::{Asking, Outcome, partition_of};
+use crate::coordinators::{Outcome, PendingOutcome, partition_of};
 use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{answer, answer_all, client_of};
 use crate::request::call::Call;
@@ -38,33 +38,33 @@ pub fn init_producer_id(broker: &Arc<Broker>, call: Call) -> Result<Reply, Decod
     let request: InitProducerIdRequest = call.decode()?;
     let Some(id) = request.transactional_id.clone() else {
         // WRITE on any topic also permits idempotent writes.
-        let may_write = call.rights.has_some_topic(Operation::Write);
-        let allowed = if may_write { Ok(()) } else { call.rights.cluster(Operation::IdempotentWrite) };
+        let may_write = call.authorization.allows_any_topic(Operation::Write);
+        let allowed = if may_write { Ok(()) } else { call.authorization.cluster(Operation::IdempotentWrite) };
         return Ok(super::producers::init(&broker.transactions, call, &request, allowed));
     };
     Ok(with_producer_ids(broker, call, id, Request::InitProducerId(request), |answer| match answer {
-        Answer::InitProducerId(response) => Some(response),
+        Response::InitProducerId(response) => Some(response),
         _ => None,
     }))
 }
 
 /// EndTxn, versions 0 to 5: commits or aborts a transaction. From version 5 on, the response has the epoch for the next
 /// one.
-pub fn end(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn end_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: EndTxnRequest = call.decode()?;
     let id = request.transactional_id.clone();
     Ok(with_producer_ids(broker, call, id, Request::EndTxn(request), |answer| match answer {
-        Answer::EndTxn(response) => Some(response),
+        Response::EndTxn(response) => Some(response),
         _ => None,
     }))
 }
 
 /// AddOffsetsToTxn, versions 0 to 4: adds the group's partition of `__consumer_offsets` to the transaction.
-pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn add_offsets_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddOffsetsToTxnRequest = call.decode()?;
-    let (rights, id) = (&call.rights, &request.transactional_id);
-    let allowed = rights.transactional_id(Operation::Write, id);
-    if let Err(denied) = allowed.and_then(|_| rights.group(Operation::Read, &request.group_id)) {
+    let (authorization, id) = (&call.authorization, &request.transactional_id);
+    let allowed = authorization.transactional_id(Operation::Write, id);
+    if let Err(denied) = allowed.and_then(|_| authorization.group(Operation::Read, &request.group_id)) {
         let error_code = ErrorCode::from(denied).code();
         return Ok(call.reply(&AddOffsetsToTxnResponse { error_code, ..AddOffsetsToTxnResponse::default() }));
     }
@@ -73,7 +73,7 @@ pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeErro
             partition_of(&broker.core.image(), OFFSETS_TOPIC, &request.group_id).unwrap_or_default();
         let id = request.transactional_id.clone();
         ask_one(broker, call, &id, Request::AddOffsets { request, partition }, |answer| match answer {
-            Answer::AddOffsets(response) => Some(response),
+            Response::AddOffsets(response) => Some(response),
             _ => None,
         })
     };
@@ -82,21 +82,21 @@ pub fn add_offsets(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeErro
     }
     let broker = Arc::clone(broker);
     Ok(later(async move {
-        broker.groups.make_topic().await;
+        broker.groups.ensure_topic().await;
         ask(&broker, call)
     }))
 }
 
 /// AddPartitionsToTxn, versions 0 to 5. From version 4 on, brokers send it for several transactions at once.
-pub fn add_partitions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn add_partitions_to_txn(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: AddPartitionsToTxnRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
-    let rights = match version {
-        BROKERS_FROM.. => call.rights.as_broker(),
-        _ => Ok(call.rights.clone()),
+    let authorization = match version {
+        BROKERS_FROM.. => call.authorization.as_broker(),
+        _ => Ok(call.authorization.clone()),
     };
-    let rights = match rights {
-        Ok(rights) => rights,
+    let authorization = match authorization {
+        Ok(authorization) => authorization,
         Err(denied) => {
             let error_code = ErrorCode::from(denied).code();
             return Ok(call.reply(&AddPartitionsToTxnResponse { error_code, ..Default::default() }));
@@ -104,19 +104,20 @@ pub fn add_partitions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeE
     };
     let ask = |transaction: AddPartitionsToTxnTransaction| {
         let id = transaction.transactional_id.clone();
-        let allowed = rights.transactional_id(Operation::Write, &id);
+        let allowed = authorization.transactional_id(Operation::Write, &id);
         let names = transaction.topics.iter().map(|topic| &topic.name);
-        let denied = names.filter(|name| allowed.is_ok() && rights.topic(Operation::Write, name).is_err());
+        let denied =
+            names.filter(|name| allowed.is_ok() && authorization.topic(Operation::Write, name).is_err());
         let unauthorized = denied.map(Str::detached).collect();
         let request = Request::AddPartitions { transaction, unauthorized };
         let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
         (request, asking)
     };
     let asked = split_request(request, version).into_iter().map(ask).collect();
-    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Answer>)>| {
+    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Response>)>| {
         let results = outcomes.into_iter().filter_map(|(request, outcome)| {
-            match outcome.unwrap_or_else(|code| request.refuse(version, code)) {
-                Answer::AddPartitions(result) => Some(result),
+            match outcome.unwrap_or_else(|code| request.error_response(version, code)) {
+                Response::AddPartitions(result) => Some(result),
                 _ => None,
             }
         });
@@ -125,44 +126,47 @@ pub fn add_partitions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeE
 }
 
 /// DescribeTransactions, version 0.
-pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeTransactionsRequest = call.decode()?;
     let (client, version) = (client_of(&call), call.version);
     let ids: BTreeSet<Str> = request.transactional_ids.iter().map(Str::detached).collect();
-    let rights = call.rights.clone();
+    let authorization = call.authorization.clone();
     let ask = |id: Str| {
         let request = Request::DescribeTransactions(vec![id.clone()]);
-        let allowed = rights.transactional_id(Operation::Describe, &id);
+        let allowed = authorization.transactional_id(Operation::Describe, &id);
         let asking = broker.transactions.ask(allowed, client.clone(), version, request.clone());
         (request, asking)
     };
     let asked = ids.into_iter().map(ask).collect();
-    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Answer>)>| {
+    Ok(answer_all(call, asked, move |outcomes: Vec<(Request, Outcome<Response>)>| {
         let states = outcomes.into_iter().flat_map(|(request, outcome)| {
-            match outcome.unwrap_or_else(|code| request.refuse(version, code)) {
-                Answer::DescribeTransactions(states) => states,
+            match outcome.unwrap_or_else(|code| request.error_response(version, code)) {
+                Response::DescribeTransactions(states) => states,
                 _ => Vec::new(),
             }
         });
         let mut transaction_states: Vec<TransactionState> = states.collect();
         for state in &mut transaction_states {
-            state.topics.retain(|topic| rights.has(Operation::Describe, (ResourceType::Topic, &topic.topic)));
+            state.topics.retain(|topic| {
+                authorization.allows(Operation::Describe, (ResourceType::Topic, &topic.topic))
+            });
         }
         DescribeTransactionsResponse { transaction_states, ..DescribeTransactionsResponse::default() }
     }))
 }
 
 /// ListTransactions, versions 0 to 2, over all shards on this broker.
-pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
+pub fn list_transactions(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: ListTransactionsRequest = call.decode()?;
-    let asked = broker.transactions.ask_all(call.version, || Request::ListTransactions(request.clone()));
+    let asked =
+        broker.transactions.submit_to_all(call.version, || Request::ListTransactions(request.clone()));
     let asked = asked.into_iter().map(|asking| ((), asking)).collect();
-    let rights = call.rights.clone();
-    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Answer>)>| {
+    let authorization = call.authorization.clone();
+    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Response>)>| {
         let mut all = ListTransactionsResponse::default();
         for (_, outcome) in outcomes {
             match outcome {
-                Ok(Answer::ListTransactions(listed)) => {
+                Ok(Response::ListTransactions(listed)) => {
                     all.error_code = if all.error_code == 0 { listed.error_code } else { all.error_code };
                     all.unknown_state_filters = listed.unknown_state_filters;
                     all.transaction_states.extend(listed.transaction_states);
@@ -176,7 +180,8 @@ pub fn list(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
             all.transaction_states.clear();
         }
         all.transaction_states.retain(|state| {
-            rights.has(Operation::Describe, (ResourceType::TransactionalId, &state.transactional_id))
+            authorization
+                .allows(Operation::Describe, (ResourceType::TransactionalId, &state.transactional_id))
         });
         all.transaction_states.sort_by(|one, other| one.transactional_id.cmp(&other.transactional_id));
         all
@@ -189,7 +194,7 @@ fn with_producer_ids<M: Message + Default + Send + 'static>(
     call: Call,
     id: Str,
     request: Request,
-    pick: fn(Answer) -> Option<M>,
+    pick: fn(Response) -> Option<M>,
 ) -> Reply {
     if !broker.transactions.services.producer_ids.is_empty() {
         return ask_one(broker, call, &id, request, pick);
@@ -207,13 +212,14 @@ fn ask_one<M: Message + Default + Send + 'static>(
     call: Call,
     id: &str,
     request: Request,
-    pick: fn(Answer) -> Option<M>,
+    pick: fn(Response) -> Option<M>,
 ) -> Reply {
     let version = call.version;
-    let allowed = call.rights.transactional_id(Operation::Write, id);
-    let asking: Asking<Answer> = broker.transactions.ask(allowed, client_of(&call), version, request.clone());
+    let allowed = call.authorization.transactional_id(Operation::Write, id);
+    let asking: PendingOutcome<Response> =
+        broker.transactions.ask(allowed, client_of(&call), version, request.clone());
     answer(call, asking, move |outcome| {
-        let answer = outcome.unwrap_or_else(|code| request.refuse(version, code));
+        let answer = outcome.unwrap_or_else(|code| request.error_response(version, code));
         pick(answer).unwrap_or_default()
     })
 }

@@ -11,19 +11,19 @@ use klamm_protocol::messages::write_txn_markers_response::{
     WriteTxnMarkersResponse,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 
 use crate::core::Core;
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::request::call::Call;
 use crate::transactions::marker_writer::{self, Written};
 
 /// Appends the markers, and responds once they are replicated.
-pub fn write(core: &Arc<Core>, groups: &Groups, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn write(core: &Arc<Core>, groups: &GroupCoordinator, mut call: Call) -> Result<Reply, DecodeError> {
     let request: WriteTxnMarkersRequest = call.decode()?;
     // ALTER or CLUSTER_ACTION on the cluster: administrators abort hanging transactions with this API.
-    if !call.rights.may(Operation::Alter)
-        && let Err(denied) = call.rights.as_broker()
+    if !call.authorization.allows_on_cluster(Operation::Alter)
+        && let Err(denied) = call.authorization.as_broker()
     {
         return Ok(call.reply(&refused(&request, denied.into())));
     }

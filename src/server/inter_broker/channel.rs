@@ -18,10 +18,10 @@ use tracing::{info, warn};
 use crate::core::Core;
 
 /// An item of work that is batched with others into one request.
-pub trait Gathered: Send + Sized + 'static {
+pub trait Batched: Send + Sized + 'static {
     /// Matches results to items. Items with the same key go into different requests.
     type Key: Eq + Hash + Clone + Send;
-    type Answer: Send + 'static;
+    type Response: Send + 'static;
     type Request: Request<Response: Send> + Send;
     /// Part of the client id.
     const PURPOSE: &'static str;
@@ -35,26 +35,26 @@ pub trait Gathered: Send + Sized + 'static {
         None
     }
 
-    fn request(gathered: Vec<Self>) -> Self::Request;
+    fn request(items: Vec<Self>) -> Self::Request;
 
     /// The results by key, or the top-level error.
     fn answers(
         response: <Self::Request as Request>::Response,
-    ) -> Result<HashMap<Self::Key, Self::Answer>, ErrorCode>;
+    ) -> Result<HashMap<Self::Key, Self::Response>, ErrorCode>;
 }
 
 /// The channels to all brokers for one purpose.
-pub struct BrokerLanes<G: Gathered> {
-    by_broker: Mutex<HashMap<i32, Arc<Lane<G>>>>,
+pub struct BrokerChannels<G: Batched> {
+    by_broker: Mutex<HashMap<i32, Arc<Channel<G>>>>,
 }
 
-impl<G: Gathered> Default for BrokerLanes<G> {
+impl<G: Batched> Default for BrokerChannels<G> {
     fn default() -> Self {
         Self { by_broker: Mutex::default() }
     }
 }
 
-impl<G: Gathered> BrokerLanes<G> {
+impl<G: Batched> BrokerChannels<G> {
     /// Sends `question` and waits for its result. Fails with NETWORK_EXCEPTION if no response came or none can be
     /// expected, and otherwise with the broker's top-level error.
     pub async fn ask(
@@ -62,7 +62,7 @@ impl<G: Gathered> BrokerLanes<G> {
         core: &Core,
         broker: &BrokerRegistration,
         question: G,
-    ) -> Result<G::Answer, ErrorCode> {
+    ) -> Result<G::Response, ErrorCode> {
         let config = core.config();
         let address = inter_broker_address(&config, broker).ok_or(ErrorCode::NetworkException)?;
         let options = ConnectionOptions {
@@ -70,47 +70,47 @@ impl<G: Gathered> BrokerLanes<G> {
             request_timeout: duration_of_ms(config.request_timeout_ms),
             ..core.inter_broker_options.clone()
         };
-        let end = End { broker: broker.id, epoch: broker.epoch, address };
-        self.lane(end).ask(&options, core.controller.changes(), question).await
+        let end = Destination { broker: broker.id, epoch: broker.epoch, address };
+        self.channel(end).ask(&options, core.controller.changes(), question).await
     }
 
-    fn lane(&self, end: End) -> Arc<Lane<G>> {
+    fn channel(&self, end: Destination) -> Arc<Channel<G>> {
         let mut by_broker = self.by_broker.lock();
-        let known = by_broker.get(&end.broker).filter(|lane| lane.end == end);
-        if let Some(lane) = known {
-            return Arc::clone(lane);
+        let known = by_broker.get(&end.broker).filter(|channel| channel.end == end);
+        if let Some(channel) = known {
+            return Arc::clone(channel);
         }
-        let (broker, lane) = (end.broker, Lane::new(end));
-        by_broker.insert(broker, Arc::clone(&lane));
-        lane
+        let (broker, channel) = (end.broker, Channel::new(end));
+        by_broker.insert(broker, Arc::clone(&channel));
+        channel
     }
 }
 
 /// One incarnation of a broker.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct End {
+pub(crate) struct Destination {
     pub(crate) broker: i32,
     /// The broker epoch of its registration.
     pub(crate) epoch: i64,
     pub(crate) address: Address,
 }
 
-impl End {
+impl Destination {
     fn is_gone(&self, image: &Image) -> bool {
         let registered = image.broker(self.broker).filter(|broker| broker.epoch == self.epoch);
         registered.is_none_or(|broker| broker.fenced)
     }
 }
 
-pub(crate) struct Lane<G: Gathered> {
-    end: End,
+pub(crate) struct Channel<G: Batched> {
+    end: Destination,
     queue: Mutex<Queue<G>>,
 }
 
 /// An item, and the caller that waits for its result.
-type Waiting<G> = (G, oneshot::Sender<Result<<G as Gathered>::Answer, ErrorCode>>);
+type Waiting<G> = (G, oneshot::Sender<Result<<G as Batched>::Response, ErrorCode>>);
 
-struct Queue<G: Gathered> {
+struct Queue<G: Batched> {
     waiting: Vec<Waiting<G>>,
     /// A task is sending requests until the queue is empty.
     is_served: bool,
@@ -118,8 +118,8 @@ struct Queue<G: Gathered> {
     connection: Option<Connection>,
 }
 
-impl<G: Gathered> Lane<G> {
-    pub(crate) fn new(end: End) -> Arc<Self> {
+impl<G: Batched> Channel<G> {
+    pub(crate) fn new(end: Destination) -> Arc<Self> {
         let queue = Queue { waiting: Vec::new(), is_served: false, connection: None };
         Arc::new(Self { end, queue: Mutex::new(queue) })
     }
@@ -129,7 +129,7 @@ impl<G: Gathered> Lane<G> {
         options: &ConnectionOptions,
         changes: watch::Receiver<Arc<Image>>,
         question: G,
-    ) -> Result<G::Answer, ErrorCode> {
+    ) -> Result<G::Response, ErrorCode> {
         let (answer, receiver) = oneshot::channel();
         if self.enqueue(question, answer) {
             // A separate task, because the first caller may be cancelled before the others have their results.
@@ -144,7 +144,7 @@ impl<G: Gathered> Lane<G> {
     }
 
     /// Returns `true` if the caller has to start the sending task.
-    fn enqueue(&self, question: G, answer: oneshot::Sender<Result<G::Answer, ErrorCode>>) -> bool {
+    fn enqueue(&self, question: G, answer: oneshot::Sender<Result<G::Response, ErrorCode>>) -> bool {
         let mut queue = self.queue.lock();
         queue.waiting.push((question, answer));
         !std::mem::replace(&mut queue.is_served, true)

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_metadata::rights::Allowed;
+use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -13,39 +13,39 @@ use klamm_protocol::{ErrorCode, Str};
 use tokio::task::JoinSet;
 
 use crate::core::Core;
-use crate::inter_broker::channel::{BrokerLanes, Gathered};
+use crate::inter_broker::channel::{Batched, BrokerChannels};
 
 /// The ListOffsets timestamp that requests the end offset.
 pub(crate) const LATEST: i64 = -1;
 /// Brokers that have not responded by then are left out.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// High watermarks by topic and partition.
 pub type Ends = HashMap<(Str, i32), i64>;
 
 /// The partitions to request from one leader, by topic.
-pub struct Question(BTreeMap<Str, Vec<i32>>);
+pub struct EndOffsetQuery(BTreeMap<Str, Vec<i32>>);
 
-pub type Leaders = BrokerLanes<Question>;
+pub type Leaders = BrokerChannels<EndOffsetQuery>;
 
-impl Gathered for Question {
+impl Batched for EndOffsetQuery {
     /// Queries are not merged: each gets a request of its own.
     type Key = ();
-    type Answer = Ends;
+    type Response = Ends;
     type Request = ListOffsetsRequest;
     const PURPOSE: &'static str = "ends";
     const VERSION_MIN: i16 = 1;
 
     fn key(&self) {}
 
-    fn request(gathered: Vec<Self>) -> ListOffsetsRequest {
+    fn request(items: Vec<Self>) -> ListOffsetsRequest {
         let partition = |partition_index| ListOffsetsPartition {
             partition_index,
             current_leader_epoch: -1,
             timestamp: LATEST,
             ..ListOffsetsPartition::default()
         };
-        let topics = gathered.into_iter().flat_map(|question| question.0);
+        let topics = items.into_iter().flat_map(|question| question.0);
         let topics = topics.map(|(name, partitions)| ListOffsetsTopic {
             name,
             partitions: partitions.into_iter().map(partition).collect(),
@@ -73,8 +73,8 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
     for (topic, index) in partitions {
         let Some(partition) = image.partition(&topic, index) else { continue };
         if partition.leader == core.id.0 {
-            let own = core.partition(Allowed::by_broker(&topic), index).ok();
-            ends.extend(own.map(|own| ((topic, index), own.look(|log| log.high_watermark().0))));
+            let own = core.partition(Authorized::by_broker(&topic), index).ok();
+            ends.extend(own.map(|own| ((topic, index), own.peek_log(|log| log.high_watermark().0))));
         } else {
             questions.entry(partition.leader).or_default().entry(topic).or_default().push(index);
         }
@@ -83,9 +83,9 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
     for (leader, question) in questions {
         let Some(broker) = image.broker(leader).filter(|broker| !broker.fenced).cloned() else { continue };
         let (core, leaders) = (Arc::clone(core), Arc::clone(leaders));
-        asked.spawn(async move { leaders.ask(&core, &broker, Question(question)).await });
+        asked.spawn(async move { leaders.ask(&core, &broker, EndOffsetQuery(question)).await });
     }
-    let mut deadline = core.clock.wait(PATIENCE);
+    let mut deadline = core.clock.wait(TIMEOUT);
     loop {
         tokio::select! {
             answered = asked.join_next() => match answered {

@@ -3,28 +3,28 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use klamm_metadata::rights::Allowed;
+use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::ProduceResponse;
 use klamm_protocol::{ErrorCode, Records, Str};
-use klamm_record::{Rewrite, Scratch, rewrite, walk};
+use klamm_record::{Rewrite, Scratch, rewrite, validate};
 use klamm_replication::Acks;
 use klamm_types::{Uuid, duration_of_ms};
 
 use crate::core::Core;
 use crate::core::acknowledgement::until_safe;
 use crate::core::error_map::{self, Failure};
-use crate::inter_broker::channel::{BrokerLanes, Gathered};
+use crate::inter_broker::channel::{Batched, BrokerChannels};
 
 #[derive(Default)]
-pub struct OwnProducer {
-    others: BrokerLanes<Batch>,
+pub struct InternalProducer {
+    others: BrokerChannels<Batch>,
 }
 
-impl OwnProducer {
+impl InternalProducer {
     /// Writes a batch to a partition, locally or through its leader.
     pub async fn write(&self, core: &Core, topic: &str, index: i32, records: Bytes) -> Result<(), ErrorCode> {
         let image = core.image();
@@ -41,10 +41,10 @@ impl OwnProducer {
 }
 
 async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
-    let partition = core.partition(Allowed::by_broker(topic), index)?;
+    let partition = core.partition(Authorized::by_broker(topic), index)?;
     // Validate the batch as a remote leader would.
-    let rules = partition.walk_rules(core.clock.now_ms());
-    let walked = walk(&records, &rules, &mut Scratch::default())?;
+    let rules = partition.validation_rules(core.clock.now_ms());
+    let walked = validate(&records, &rules, &mut Scratch::default())?;
     if !matches!(walked.rewrite, Rewrite::None) {
         records = rewrite(&records, &walked, &rules, &mut Scratch::default())?.into();
     }
@@ -57,7 +57,7 @@ async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) ->
 }
 
 /// Creates a topic with these settings and the cluster's defaults. An existing topic is not an error.
-pub async fn make_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
+pub async fn ensure_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
     let topic = CreatableTopic {
         name: topic.into(),
         configs: settings.iter().map(|(name, value)| setting(name, value)).collect(),
@@ -71,7 +71,7 @@ pub async fn make_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> 
     match codes.into_iter().find(|code| !matches!(code, ErrorCode::None | ErrorCode::TopicAlreadyExists)) {
         Some(code) => Err(code),
         None => {
-            core.partitions_made().await;
+            core.metadata_applied().await;
             Ok(())
         }
     }
@@ -93,9 +93,9 @@ struct Batch {
     records: Bytes,
 }
 
-impl Gathered for Batch {
+impl Batched for Batch {
     type Key = ();
-    type Answer = ErrorCode;
+    type Response = ErrorCode;
     type Request = ProduceRequest;
     const PURPOSE: &'static str = "producer";
     const VERSION_MIN: i16 = 3;

@@ -34,16 +34,16 @@ use crate::share::ShareOffsets;
 
 const BACKLOG: i32 = 128;
 /// How long a scrape waits for the controller thread, which may be blocked on its disk, and for share coordinators.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The metrics listener. It is open from the start of the node until dropped.
-pub struct Watched {
+pub struct MetricsListener {
     address: ListenAddress,
-    desk: Arc<Desk>,
+    pages: Arc<PageServer>,
     serving: JoinHandle<()>,
 }
 
-pub struct Subject {
+pub struct MetricsSource {
     id: i32,
     controller: Controller,
     directories: Arc<LogDirectories>,
@@ -52,7 +52,7 @@ pub struct Subject {
     broker: Option<Arc<Broker>>,
 }
 
-impl Subject {
+impl MetricsSource {
     /// A node that is a controller and not a broker.
     #[must_use]
     pub fn of_controller(
@@ -75,10 +75,10 @@ impl Subject {
     }
 }
 
-struct Desk {
+struct PageServer {
     clock: Arc<dyn Clock>,
     /// `None` while the node starts, and once it has stopped.
-    subject: ArcSwapOption<Subject>,
+    subject: ArcSwapOption<MetricsSource>,
     recent: ArcSwapOption<Recent>,
     /// Since the Unix epoch.
     started: Duration,
@@ -86,7 +86,7 @@ struct Desk {
     unread: Arc<Unread>,
 }
 
-impl Watched {
+impl MetricsListener {
     /// Binds the listener, if one is configured. The returned configuration has the actual port.
     pub fn open(
         config: BrokerConfig,
@@ -97,7 +97,7 @@ impl Watched {
             Listener::bind("metrics", wanted, BACKLOG).map_err(|error| error.advising("--metrics"))?;
         let address = listener.address().clone();
         let Some(listener) = listener.into_tcp() else { return Ok((config, None)) };
-        let desk = Arc::new(Desk {
+        let pages = Arc::new(PageServer {
             clock: Arc::clone(clock),
             subject: ArcSwapOption::empty(),
             recent: ArcSwapOption::empty(),
@@ -105,15 +105,15 @@ impl Watched {
             page: Shared::default(),
             unread: Arc::default(),
         });
-        let serving = task::spawn(serve(listener, Arc::clone(&desk), Arc::clone(clock)));
-        Ok((config.with_metrics_listener(address.clone()), Some(Self { address, desk, serving })))
+        let serving = task::spawn(serve(listener, Arc::clone(&pages), Arc::clone(clock)));
+        Ok((config.with_metrics_listener(address.clone()), Some(Self { address, pages, serving })))
     }
 
     /// Starts reporting on a node that has finished starting.
-    pub fn show(&self, subject: Subject) {
-        let start = Sums::now(self.desk.clock.elapsed(), &subject.controller);
-        self.desk.recent.store(Some(Arc::new(Recent::from(start))));
-        self.desk.subject.store(Some(Arc::new(subject)));
+    pub fn show(&self, subject: MetricsSource) {
+        let start = Sums::now(self.pages.clock.elapsed(), &subject.controller);
+        self.pages.recent.store(Some(Arc::new(Recent::from(start))));
+        self.pages.subject.store(Some(Arc::new(subject)));
     }
 
     /// The bound address, with the actual port.
@@ -123,14 +123,14 @@ impl Watched {
     }
 }
 
-impl Drop for Watched {
+impl Drop for MetricsListener {
     fn drop(&mut self) {
-        self.desk.subject.store(None);
+        self.pages.subject.store(None);
         self.serving.abort();
     }
 }
 
-impl Pages for Desk {
+impl Pages for PageServer {
     async fn page(&self, path: &str) -> Option<Page> {
         match path {
             "/metrics" => Some(self.page.get(self.metrics()).await),
@@ -144,7 +144,7 @@ impl Pages for Desk {
     }
 }
 
-impl Desk {
+impl PageServer {
     /// Why the node should not receive requests.
     fn unready(&self) -> Option<&'static str> {
         let Some(subject) = self.subject.load_full() else {
@@ -169,7 +169,7 @@ impl Desk {
         }
     }
 
-    async fn write(&self, subject: Arc<Subject>, recent: &Recent) -> Option<String> {
+    async fn write(&self, subject: Arc<MetricsSource>, recent: &Recent) -> Option<String> {
         let quorum = self.quorum(&subject.controller).await;
         let rates = recent.rates(Sums::now(self.clock.elapsed(), &subject.controller));
         let broker = match &subject.broker {
@@ -183,7 +183,7 @@ impl Desk {
                 }
                 let shared = reading.share_keys();
                 if !shared.is_empty() {
-                    reading.share_offsets = ShareOffsets::read(&broker.shares.persister, shared, PATIENCE)
+                    reading.share_offsets = ShareOffsets::read(&broker.shares.persister, shared, TIMEOUT)
                         .await
                         .with_lags(&broker.core, &broker.leaders)
                         .await;
@@ -202,7 +202,7 @@ impl Desk {
     async fn quorum(&self, controller: &Controller) -> Option<QuorumDescription> {
         tokio::select! {
             described = controller.describe_quorum() => described,
-            () = self.clock.wait(PATIENCE) => None,
+            () = self.clock.wait(TIMEOUT) => None,
         }
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_controller::QuorumDescription;
-use klamm_coordinator::GroupSurvey;
+use klamm_coordinator::GroupSummary;
 use klamm_coordinator::share::ShareKey;
 use klamm_metadata::Image;
 use klamm_protocol::Str;
@@ -14,10 +14,10 @@ use klamm_replication::{Counts, Partition};
 use klamm_storage::disk::DiskSpace;
 use klamm_types::duration_of_ms;
 
-use super::Subject;
+use super::MetricsSource;
 use super::process::Process;
 use super::recent::Rates;
-use super::unread::{Found, Place, Unread};
+use super::unread::{CommittedOffset, NextRecord, Unread};
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::inter_broker::end_offsets::Ends;
@@ -54,12 +54,12 @@ pub struct BrokerReading {
     pub speaks_for_cluster: bool,
     id: i32,
     pub replicas: Vec<Replica>,
-    pub groups: Vec<GroupSurvey>,
+    pub groups: Vec<GroupSummary>,
     /// The known high watermarks of the partitions that its groups consume.
     pub ends: Ends,
     pub share_offsets: ShareOffsets,
     /// The next record at each committed offset, for partitions that it leads.
-    unread: Arc<HashMap<Place, Found>>,
+    unread: Arc<HashMap<CommittedOffset, NextRecord>>,
     now_ms: i64,
     /// Traffic by topic.
     pub topics: BTreeMap<Str, Counts>,
@@ -99,12 +99,12 @@ pub struct Led {
 
 impl NodeReading {
     pub fn take(
-        subject: &Subject,
+        subject: &MetricsSource,
         quorum: Option<QuorumDescription>,
         rates: Rates,
         started: Duration,
     ) -> Self {
-        let Subject { id, controller, directories, certificates, .. } = subject;
+        let MetricsSource { id, controller, directories, certificates, .. } = subject;
         let tally = controller.tally();
         let name =
             |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string();
@@ -142,8 +142,8 @@ impl BrokerReading {
         let image = broker.core.image();
         let serving = image.brokers().values().find(|broker| !broker.fenced);
         let speaks_for_cluster = serving.is_some_and(|first| first.id == broker.core.id.0);
-        let (partitions, (mut all_topics, departed)) = broker.core.partitions.all_and_departed();
-        let surroundings = broker.core.partitions.surroundings();
+        let (partitions, (mut all_topics, departed)) = broker.core.partitions.all_and_removed();
+        let surroundings = broker.core.partitions.context();
         let mut topics: BTreeMap<Str, Counts> = BTreeMap::new();
         for partition in &partitions {
             let counts = partition.traffic().counts();
@@ -162,8 +162,8 @@ impl BrokerReading {
         // A follower's high watermark may be stale.
         let led = replicas.iter().filter(|it| it.led.is_some());
         let ends: Ends = led.map(|it| ((it.topic.clone(), it.index), it.high_watermark)).collect();
-        let mut groups: Vec<GroupSurvey> =
-            broker.groups.look(|shard| shard.survey()).into_iter().flatten().collect();
+        let mut groups: Vec<GroupSummary> =
+            broker.groups.look(|shard| shard.group_summaries()).into_iter().flatten().collect();
         groups.sort_unstable_by(|one, other| one.id.cmp(&other.id));
         let unread = unread.look(&broker.core, places(&groups, &ends));
         let connections = broker.census.kinds();
@@ -216,7 +216,7 @@ impl BrokerReading {
         if offset >= replica.high_watermark {
             return Some(Duration::ZERO);
         }
-        let found = self.unread.get(&Place { topic: topic.clone(), partition: index, offset })?;
+        let found = self.unread.get(&CommittedOffset { topic: topic.clone(), partition: index, offset })?;
         let Some(written_ms) = found.written_ms else { return Some(Duration::ZERO) };
         // The producer's clock may be ahead.
         let waited_ms = self.now_ms.saturating_sub(written_ms);
@@ -262,13 +262,13 @@ impl BrokerReading {
 }
 
 /// The committed offsets that are below the high watermarks in `ends`.
-fn places(groups: &[GroupSurvey], ends: &Ends) -> HashSet<Place> {
+fn places(groups: &[GroupSummary], ends: &Ends) -> HashSet<CommittedOffset> {
     let mut places = HashSet::new();
     for (topic, partitions) in groups.iter().flat_map(|group| &group.topics) {
         let lags = |(index, offset): &&(i32, i64)| {
             ends.get(&(topic.clone(), *index)).is_some_and(|end| offset < end)
         };
-        places.extend(partitions.iter().filter(lags).map(|&(partition, offset)| Place {
+        places.extend(partitions.iter().filter(lags).map(|&(partition, offset)| CommittedOffset {
             topic: topic.clone(),
             partition,
             offset,
@@ -281,7 +281,7 @@ impl Replica {
     fn read(core: &Core, image: &Image, partition: &Partition) -> Self {
         let id = partition.id();
         let (size_bytes, log_start_offset, high_watermark) =
-            partition.look(|log| (log.size_bytes(), log.log_start_offset().0, log.high_watermark().0));
+            partition.peek_log(|log| (log.size_bytes(), log.log_start_offset().0, log.high_watermark().0));
         let registered = image.partition(id.topic.as_str(), id.partition);
         let led = registered.filter(|it| it.leader == core.id.0).map(|it| {
             let in_sync_min = usize::try_from(partition.config().min_insync_replicas).unwrap_or(1);

@@ -8,7 +8,7 @@ use klamm_controller::quorum::RoleName;
 use klamm_coordinator::share::ShareKey;
 use klamm_observe::exporter;
 use klamm_observe::exposition::{Exposition, Kind, Metric, Samples};
-use klamm_replication::Passed;
+use klamm_replication::TrafficMetric;
 
 use super::reading::{BrokerReading, Led, NodeReading, Replica};
 use crate::request::request_times::BOUNDS_MICROS;
@@ -75,7 +75,7 @@ const fn of_topic(name: &'static str, help: &'static str) -> Metric {
     metric(name, Kind::Counter, &["topic"], help)
 }
 
-fn passed(it: &BrokerReading, out: &mut Samples<'_>, what: Passed) {
+fn passed(it: &BrokerReading, out: &mut Samples<'_>, what: TrafficMetric) {
     out.add([], it.all_topics.of(what));
     for (topic, counts) in &it.topics {
         out.add([topic], counts.of(what));
@@ -202,23 +202,23 @@ static ROWS: &[Row] = &[
     // Traffic
     broker(of_topic("kafka_server_brokertopicmetrics_messagesin_total",
         "Records appended. The series without a topic label is the total over all topics."),
-        |it, out| passed(it, out, Passed::MessagesIn)),
+        |it, out| passed(it, out, TrafficMetric::MessagesIn)),
     broker(of_topic("kafka_server_brokertopicmetrics_bytesin_total", "Bytes of record batches appended."),
-        |it, out| passed(it, out, Passed::BytesIn)),
+        |it, out| passed(it, out, TrafficMetric::BytesIn)),
     broker(of_topic("kafka_server_brokertopicmetrics_bytesout_total", "Bytes of record batches sent to consumers."),
-        |it, out| passed(it, out, Passed::BytesOut)),
+        |it, out| passed(it, out, TrafficMetric::BytesOut)),
     broker(of_topic("kafka_server_brokertopicmetrics_totalproducerequests_total",
         "Produce requests, counted once per partition."),
-        |it, out| passed(it, out, Passed::ProduceRequests)),
+        |it, out| passed(it, out, TrafficMetric::ProduceRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_failedproducerequests_total",
         "Failed produce requests, counted per partition, excluding NOT_LEADER_OR_FOLLOWER."),
-        |it, out| passed(it, out, Passed::FailedProduceRequests)),
+        |it, out| passed(it, out, TrafficMetric::FailedProduceRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_totalfetchrequests_total",
         "Fetch requests from consumers and followers, counted once per partition."),
-        |it, out| passed(it, out, Passed::FetchRequests)),
+        |it, out| passed(it, out, TrafficMetric::FetchRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_failedfetchrequests_total",
         "Fetch requests that failed with a storage or server error, counted per partition."),
-        |it, out| passed(it, out, Passed::FailedFetchRequests)),
+        |it, out| passed(it, out, TrafficMetric::FailedFetchRequests)),
 
     // Replicas of this broker
     broker(gauge("kafka_server_replicamanager_partitioncount", "Replicas on this broker."),

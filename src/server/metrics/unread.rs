@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_protocol::Str;
-use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, InflateLimits, Scratch, TimestampType};
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, DecompressionLimits, Scratch, TimestampType};
 use klamm_replication::Partition;
 use klamm_storage::{AbortedTransaction, Region};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use crate::core::Core;
 
 /// The time budget for one scrape. Offsets that are not reached have no value in it.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 /// The search stops after skipping this many batches.
 const BATCHES_MAX: usize = 64;
 /// If a batch's timestamps span no more than this, the header stands for all its records.
@@ -27,7 +27,7 @@ const SPAN_MS_MAX: i64 = 100;
 
 /// A committed offset.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct Place {
+pub struct CommittedOffset {
     pub topic: Str,
     pub partition: i32,
     pub offset: i64,
@@ -35,7 +35,7 @@ pub struct Place {
 
 /// The first record at or after an offset.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Found {
+pub struct NextRecord {
     /// Its timestamp; `None` if no record is left.
     pub written_ms: Option<i64>,
     /// The topic id and leader epoch for which this can be cached; `None` if it may change.
@@ -44,15 +44,19 @@ pub struct Found {
 
 /// The results of the previous scrape.
 #[derive(Debug, Default)]
-pub struct Unread(Mutex<Arc<HashMap<Place, Found>>>);
+pub struct Unread(Mutex<Arc<HashMap<CommittedOffset, NextRecord>>>);
 
 impl Unread {
     /// Finds the first record at each of `places`. The order is random, so that all get a turn if the time budget is
     /// too small.
-    pub fn look(&self, core: &Core, places: HashSet<Place>) -> Arc<HashMap<Place, Found>> {
+    pub fn look(
+        &self,
+        core: &Core,
+        places: HashSet<CommittedOffset>,
+    ) -> Arc<HashMap<CommittedOffset, NextRecord>> {
         let known = Arc::clone(&self.0.lock());
-        let deadline = core.clock.elapsed() + PATIENCE;
-        let look = |place: Place| {
+        let deadline = core.clock.elapsed() + TIMEOUT;
+        let look = |place: CommittedOffset| {
             let partition = core.partitions.topic(&place.topic)?.partition(place.partition).cloned()?;
             let life = (partition.topic_id(), partition.leader_epoch());
             let found = match known.get(&place).filter(|found| found.stays_in == Some(life)) {
@@ -62,34 +66,35 @@ impl Unread {
             };
             Some((place, found))
         };
-        let found: Arc<HashMap<Place, Found>> = Arc::new(places.into_iter().filter_map(look).collect());
+        let found: Arc<HashMap<CommittedOffset, NextRecord>> =
+            Arc::new(places.into_iter().filter_map(look).collect());
         *self.0.lock() = Arc::clone(&found);
         found
     }
 }
 
 /// The first record at or after `from`; `None` if it cannot be determined.
-fn find(partition: &Partition, life: (Uuid, LeaderEpoch), from: Offset) -> Option<Found> {
+fn find(partition: &Partition, life: (Uuid, LeaderEpoch), from: Offset) -> Option<NextRecord> {
     // Compaction may remove the record.
     let stays_in = (!partition.config().cleanup_policy.compact).then_some(life);
     let mut from = from;
     for _ in 0..BATCHES_MAX {
         let (batch, aborted) = partition
-            .with_led_log(-1, |log| {
+            .with_leader_log(-1, |log| {
                 from = from.max(log.log_start_offset());
                 let slice = log.read(from, log.high_watermark(), 1, true)?;
                 let aborted = log.aborted_transactions(from, slice.upper_bound)?;
-                log.spare_files();
+                log.limit_open_files();
                 Ok((slice.region, aborted))
             })
             .ok()?;
         if batch.is_empty() {
-            return Some(Found { written_ms: None, stays_in: None });
+            return Some(NextRecord { written_ms: None, stays_in: None });
         }
         let header = BatchHeader::parse(&beginning(&batch).ok()?).ok()?;
         let has_records = !header.is_control() && !is_aborted(&header, &aborted);
         if has_records && let Some(written_ms) = first_timestamp(header, &batch, from)? {
-            return Some(Found { written_ms: Some(written_ms), stays_in });
+            return Some(NextRecord { written_ms: Some(written_ms), stays_in });
         }
         from = header.next_offset();
     }
@@ -127,7 +132,7 @@ fn first_timestamp(header: BatchHeader, batch: &Region, from: Offset) -> Option<
     let bytes = batch.read().ok()?;
     let mut scratch = Scratch::new();
     let mut records =
-        BatchRef { header, bytes: &bytes }.records(&InflateLimits::default(), &mut scratch).ok()?;
+        BatchRef { header, bytes: &bytes }.records(&DecompressionLimits::default(), &mut scratch).ok()?;
     while let Some(record) = records.next() {
         let record = record.ok()?;
         if record.offset >= from {

@@ -43,9 +43,9 @@ pub struct ControllerListener {
 }
 
 impl ControllerListener {
-    /// Responds to the requests already read, waiting up to `patience`, then closes.
-    pub async fn close(self, patience: Duration) {
-        self.gate.close(patience).await;
+    /// Responds to the requests already read, waiting up to `timeout`, then closes.
+    pub async fn close(self, timeout: Duration) {
+        self.gate.close(timeout).await;
         drop(self.runtime);
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
-use klamm_metadata::rights::authorizer_of;
+use klamm_metadata::authorization::authorizer_of;
 use klamm_net::{Peer, Reply, Service, Stranger};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
@@ -52,12 +52,12 @@ use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
-use klamm_security::rights::{Authorizer, Operation};
+use klamm_security::authorization::{Authorizer, Operation};
 pub(super) use voters::{add, describe, remove};
 
-use crate::access::authentication::Logins;
+use crate::access::authentication::Authenticator;
 use crate::api_table::{ApiTable, anyone, decided, named, needs};
-use crate::handlers::decided::AsksController;
+use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{acls, api_versions, sasl, users};
 use crate::request::session::Session;
 
@@ -68,7 +68,7 @@ pub struct ControllerService {
     node_id: i32,
     /// The static configuration.
     config: Arc<BrokerConfig>,
-    logins: Arc<Logins>,
+    authenticator: Arc<Authenticator>,
     /// `None` if ACLs are not enforced.
     authorizer: Option<Arc<Authorizer>>,
 }
@@ -139,14 +139,14 @@ impl ControllerService {
         cluster_id: &str,
         node_id: i32,
         config: &Arc<BrokerConfig>,
-        logins: &Arc<Logins>,
+        authenticator: &Arc<Authenticator>,
     ) -> Arc<Self> {
         Arc::new(Self {
             controller: controller.without_forwarding(),
             cluster_id: cluster_id.to_owned(),
             node_id,
             config: Arc::clone(config),
-            logins: Arc::clone(logins),
+            authenticator: Arc::clone(authenticator),
             authorizer: config.authorizer.as_ref().map(authorizer_of),
         })
     }
@@ -156,7 +156,7 @@ impl Service for ControllerService {
     type Session = Session;
 
     fn open(&self, peer: &Peer) -> Session {
-        Session::new(peer.clone(), &self.logins)
+        Session::new(peer.clone(), &self.authenticator)
     }
 
     fn stranger(&self, session: &Session) -> Option<Stranger> {
@@ -168,7 +168,7 @@ impl Service for ControllerService {
     }
 }
 
-impl AsksController for ControllerService {
+impl ControllerAccess for ControllerService {
     fn controller(&self) -> &Controller {
         &self.controller
     }
@@ -178,5 +178,5 @@ impl AsksController for ControllerService {
     }
 
     /// A controller does not wait for brokers to apply a change.
-    async fn carried_out(&self) {}
+    async fn metadata_applied(&self) {}
 }

@@ -14,7 +14,7 @@ use klamm_protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
 use klamm_protocol::messages::update_raft_voter_request::UpdateRaftVoterRequest;
 use klamm_protocol::messages::vote_request::VoteRequest;
 use klamm_protocol::{DecodeError, ErrorCode, Message};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use tracing::warn;
 
 use super::ControllerService;
@@ -61,7 +61,7 @@ pub(super) fn vote(
     call: Call,
 ) -> Result<Reply, DecodeError> {
     let request: VoteRequest = call.decode()?;
-    if let Err(denied) = call.rights.cluster(Operation::ClusterAction) {
+    if let Err(denied) = call.authorization.cluster(Operation::ClusterAction) {
         let is_probe =
             request.topics.is_empty() && request.cluster_id.is_some_and(|id| *id == *service.cluster_id);
         return match is_probe {

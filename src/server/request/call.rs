@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_controller::Controller;
 use klamm_controller::envelope::Client;
-use klamm_metadata::{BrokerEndpoint, BrokerRegistration, Image, Origin, Rights};
+use klamm_metadata::{Authorization, BrokerEndpoint, BrokerRegistration, Image, Origin};
 use klamm_net::{Answer, Peer, Piece, Reply};
 use klamm_protocol::frame::{RequestHeader, encode_throttled};
 use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Decoder, EncodedPiece, ErrorCode, Request, Str};
-use klamm_security::rights::Authorizer;
+use klamm_security::authorization::Authorizer;
 use klamm_storage::Region;
 use thiserror::Error;
 
@@ -42,7 +42,7 @@ pub struct Call {
     pub peer: Arc<Peer>,
     /// Set if client quotas are configured.
     pub charge: Option<Charge>,
-    pub rights: Rights,
+    pub authorization: Authorization,
 }
 
 const ADMIN_CLIENT_ID: &str = "__admin_client";
@@ -72,25 +72,25 @@ impl Call {
             from_admin_client: false,
             peer: Arc::clone(peer),
             charge: None,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
         }
     }
 
     /// Sets the client's permissions from the ACLs in `image`. Without an authorizer everything stays allowed.
-    pub(crate) fn judge_by(
+    pub(crate) fn authorize_with(
         &mut self,
         authorizer: Option<&Arc<Authorizer>>,
         image: impl FnOnce() -> Arc<Image>,
     ) {
         if let Some(authorizer) = authorizer {
-            self.rights = Rights::new(authorizer, image().acls().index(), &self.origin());
+            self.authorization = Authorization::new(authorizer, image().acls().index(), &self.origin());
         }
     }
 
     fn origin(&self) -> Origin {
         Origin {
             principal: Arc::clone(&self.peer.principal),
-            host: self.peer.ip.unwrap_or(Origin::HERE),
+            host: self.peer.ip.unwrap_or(Origin::LOCALHOST),
             api: self.key,
         }
     }

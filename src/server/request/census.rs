@@ -22,25 +22,25 @@ pub struct Kind {
 }
 
 #[derive(Debug, Default)]
-pub struct Census(Mutex<BTreeMap<Kind, usize>>);
+pub struct ConnectionCounts(Mutex<BTreeMap<Kind, usize>>);
 
 /// Counts a connection until dropped.
 #[derive(Debug)]
-pub struct Counted {
-    census: Arc<Census>,
+pub struct CountedConnection {
+    census: Arc<ConnectionCounts>,
     kind: Kind,
     /// The software name and version as reported; `kind` may hold truncated ones.
     software: (Arc<str>, Arc<str>),
 }
 
-impl Census {
+impl ConnectionCounts {
     /// Counts a new connection, whose software is not known yet.
     #[must_use]
-    pub fn count(self: &Arc<Self>, listener: &Arc<str>) -> Counted {
+    pub fn count(self: &Arc<Self>, listener: &Arc<str>) -> CountedConnection {
         let unknown: Arc<str> = UNKNOWN.into();
         let software = (Arc::clone(&unknown), unknown);
         let kind = Kind::of(listener, &software);
-        Counted { census: Arc::clone(self), kind: self.enter(kind), software }
+        CountedConnection { census: Arc::clone(self), kind: self.enter(kind), software }
     }
 
     #[must_use]
@@ -78,7 +78,7 @@ impl Kind {
     }
 }
 
-impl Counted {
+impl CountedConnection {
     /// The untruncated software name and version; `unknown` if not reported, as in Kafka.
     #[must_use]
     pub fn software(&self) -> (&str, &str) {
@@ -86,7 +86,7 @@ impl Counted {
     }
 
     /// Records the software name and version from ApiVersions.
-    pub fn greet(&mut self, software: &str, version: &str) {
+    pub fn set_software(&mut self, software: &str, version: &str) {
         let name = |text: &str| -> Arc<str> { if text.is_empty() { UNKNOWN.into() } else { text.into() } };
         self.software = (name(software), name(version));
         let kind = Kind::of(&self.kind.listener, &self.software);
@@ -97,7 +97,7 @@ impl Counted {
     }
 }
 
-impl Drop for Counted {
+impl Drop for CountedConnection {
     fn drop(&mut self) {
         self.census.leave(&self.kind);
     }
@@ -109,13 +109,13 @@ mod tests {
 
     #[test]
     fn connections_are_counted_by_what_they_say_until_they_end() {
-        let census = Arc::new(Census::default());
+        let census = Arc::new(ConnectionCounts::default());
         let listener: Arc<str> = "PLAINTEXT".into();
         let mut first = census.count(&listener);
         let mut second = census.count(&listener);
-        first.greet("librdkafka", "2.12.0");
-        first.greet("librdkafka", "2.12.0");
-        second.greet("", "");
+        first.set_software("librdkafka", "2.12.0");
+        first.set_software("librdkafka", "2.12.0");
+        second.set_software("", "");
         let shown = || -> Vec<String> {
             let kinds = census.kinds();
             kinds.iter().map(|(kind, count)| format!("{}/{}={count}", kind.software, kind.version)).collect()
@@ -127,12 +127,12 @@ mod tests {
 
     #[test]
     fn clients_that_invent_names_cost_no_more_than_so_many_rows() {
-        let census = Arc::new(Census::default());
+        let census = Arc::new(ConnectionCounts::default());
         let listener: Arc<str> = "PLAINTEXT".into();
-        let all: Vec<Counted> = (0..KINDS_MAX * 2)
+        let all: Vec<CountedConnection> = (0..KINDS_MAX * 2)
             .map(|number| {
                 let mut one = census.count(&listener);
-                one.greet(&format!("{number}{}", "x".repeat(10_000)), "1");
+                one.set_software(&format!("{number}{}", "x".repeat(10_000)), "1");
                 one
             })
             .collect();

@@ -11,14 +11,14 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 
 /// Any number that is the same for the same partition.
-pub type Place = u64;
+pub type PartitionKey = u64;
 
 /// What a request waits for before it may append.
 pub type Wait = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The requests of one connection that wait before their appends.
 #[derive(Debug, Default, Clone)]
-pub struct Intake {
+pub struct AppendOrder {
     held: Arc<Mutex<Held>>,
 }
 
@@ -32,7 +32,7 @@ struct Held {
 #[derive(Debug)]
 struct Ticket {
     number: u64,
-    places: Vec<Place>,
+    partition_keys: Vec<PartitionKey>,
     waker: Option<Waker>,
 }
 
@@ -43,24 +43,25 @@ pub struct Turn {
     wait: Option<Wait>,
 }
 
-impl Intake {
-    /// Queues a request that will append to `places`. Returns `None` if it may append immediately.
+impl AppendOrder {
+    /// Queues a request that will append to `partition_keys`. Returns `None` if it may append immediately.
     #[must_use]
-    pub fn enter(&self, places: Vec<Place>, wait: Option<Wait>) -> Option<Turn> {
+    pub fn enter(&self, partition_keys: Vec<PartitionKey>, wait: Option<Wait>) -> Option<Turn> {
         let mut held = self.held.lock();
-        let is_behind = |ticket: &Ticket| ticket.places.iter().any(|place| places.contains(place));
+        let is_behind =
+            |ticket: &Ticket| ticket.partition_keys.iter().any(|place| partition_keys.contains(place));
         if wait.is_none() && !held.tickets.iter().any(is_behind) {
             return None;
         }
-        let number = held.enter(places);
+        let number = held.enter(partition_keys);
         Some(Turn { held: Arc::clone(&self.held), number, wait })
     }
 
-    /// Queues a request that has started and continues later. Later requests for its `places` wait for it.
+    /// Queues a request that has started and continues later. Later requests for its `partition_keys` wait for it.
     #[must_use]
-    pub fn hold(&self, places: Vec<Place>) -> Turn {
+    pub fn hold(&self, partition_keys: Vec<PartitionKey>) -> Turn {
         let mut held = self.held.lock();
-        let number = held.enter(places);
+        let number = held.enter(partition_keys);
         Turn { held: Arc::clone(&self.held), number, wait: None }
     }
 
@@ -72,18 +73,18 @@ impl Intake {
 }
 
 impl Held {
-    fn enter(&mut self, places: Vec<Place>) -> u64 {
+    fn enter(&mut self, partition_keys: Vec<PartitionKey>) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
-        self.tickets.push(Ticket { number, places, waker: None });
+        self.tickets.push(Ticket { number, partition_keys, waker: None });
         number
     }
 
     /// Whether an older ticket holds one of the places of `number`.
     fn is_behind(&self, number: u64) -> bool {
         let Some(at) = self.tickets.iter().position(|ticket| ticket.number == number) else { return false };
-        let (older, own) = (&self.tickets[..at], &self.tickets[at].places);
-        older.iter().any(|ticket| ticket.places.iter().any(|place| own.contains(place)))
+        let (older, own) = (&self.tickets[..at], &self.tickets[at].partition_keys);
+        older.iter().any(|ticket| ticket.partition_keys.iter().any(|place| own.contains(place)))
     }
 }
 
@@ -139,7 +140,7 @@ mod tests {
 
     #[test]
     fn a_request_that_waits_holds_its_partitions_and_no_others() {
-        let intake = Intake::default();
+        let intake = AppendOrder::default();
         assert!(intake.enter(vec![1], None).is_none(), "nothing is in the way");
         let (done, first_wait) = wait();
         let mut first = intake.enter(vec![1, 2], first_wait).unwrap();

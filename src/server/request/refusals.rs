@@ -2,8 +2,8 @@
 //! gives them.
 
 use klamm_controller::quorum::wire::{begin, end, fetch, snapshot, vote};
-use klamm_coordinator::share::state::{Refusal, StateApi};
-use klamm_metadata::rights::Denied;
+use klamm_coordinator::share::state::{StateApi, StateError};
+use klamm_metadata::authorization::AuthorizationError;
 use klamm_net::Reply;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
@@ -36,14 +36,14 @@ use super::call::{Call, text};
 
 /// A request that can be denied as a whole.
 pub(crate) trait Refusable: Request {
-    fn refused(&self, denied: &Denied) -> Self::Response;
+    fn refused(&self, denied: &AuthorizationError) -> Self::Response;
 }
 
-pub(crate) fn refuse<R: Refusable>(call: &Call, denied: &Denied) -> Result<Reply, DecodeError> {
+pub(crate) fn refuse<R: Refusable>(call: &Call, denied: &AuthorizationError) -> Result<Reply, DecodeError> {
     Ok(call.reply(&call.decode::<R>()?.refused(denied)))
 }
 
-fn code(denied: &Denied) -> ErrorCode {
+fn code(denied: &AuthorizationError) -> ErrorCode {
     denied.clone().into()
 }
 
@@ -51,7 +51,7 @@ fn code(denied: &Denied) -> ErrorCode {
 macro_rules! by_code {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {
-            fn refused(&self, denied: &Denied) -> Self::Response {
+            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
                 let mut response = Self::Response::default();
                 response.error_code = code(denied).code();
                 response
@@ -64,7 +64,7 @@ macro_rules! by_code {
 macro_rules! by_code_and_message {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {
-            fn refused(&self, denied: &Denied) -> Self::Response {
+            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
                 let mut response = Self::Response::default();
                 (response.error_code, response.error_message) = (code(denied).code(), text(denied.to_string()));
                 response
@@ -77,7 +77,7 @@ macro_rules! by_code_and_message {
 macro_rules! by_quorum {
     ($($request:ty => $module:ident,)*) => {$(
         impl Refusable for $request {
-            fn refused(&self, denied: &Denied) -> Self::Response {
+            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
                 $module::refused(code(denied))
             }
         }
@@ -88,9 +88,9 @@ macro_rules! by_quorum {
 macro_rules! by_share_partition {
     ($($request:ty,)*) => {$(
         impl Refusable for $request {
-            fn refused(&self, denied: &Denied) -> Self::Response {
-                let refusal = Refusal::Code(code(denied));
-                Self::answering(self.asked().into_iter().map(|(place, _)| (place, Err(refusal))).collect())
+            fn refused(&self, denied: &AuthorizationError) -> Self::Response {
+                let refusal = StateError::Code(code(denied));
+                Self::build_response(self.request_entries().into_iter().map(|(place, _)| (place, Err(refusal))).collect())
             }
         }
     )*};
@@ -130,7 +130,7 @@ by_quorum! {
 }
 
 impl Refusable for AlterReplicaLogDirsRequest {
-    fn refused(&self, denied: &Denied) -> AlterReplicaLogDirsResponse {
+    fn refused(&self, denied: &AuthorizationError) -> AlterReplicaLogDirsResponse {
         let partition = |&partition_index: &i32| AlterReplicaLogDirPartitionResult {
             partition_index,
             error_code: code(denied).code(),

@@ -23,39 +23,39 @@ use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_security::{Mechanism, Principal};
 
 use super::call::{Call, Refusal, text};
-use crate::access::authentication::exchange::{self, Exchange, Step, World};
+use crate::access::authentication::exchange::{self, Exchange, ExchangeContext, Step};
 use crate::access::authentication::rules::{ListenerRules, MechanismRules};
-use crate::access::authentication::{Logins, shown};
+use crate::access::authentication::{Authenticator, shown};
 
 /// The first SaslHandshake version that is followed by SaslAuthenticate requests.
 const TOKENS_IN_REQUESTS_FROM: i16 = 1;
 /// The minimum interval between re-authentications of a connection.
 const REAUTHENTICATION_PAUSE: Duration = Duration::from_secs(1);
 
-pub(crate) struct Login {
-    logins: Arc<Logins>,
+pub(crate) struct SaslSession {
+    authenticator: Arc<Authenticator>,
     listener: Arc<ListenerRules>,
     state: State,
 }
 
 enum State {
     Stranger,
-    Proving(Proving),
-    Known(Known),
+    Authenticating(Authenticating),
+    Authenticated(Authenticated),
     /// The final response is pending; the connection closes after it.
     Refused,
 }
 
-struct Proving {
+struct Authenticating {
     mechanism: Arc<MechanismRules>,
     exchange: Exchange,
     is_bare: bool,
     /// The current identity, during re-authentication.
-    before: Option<Known>,
+    before: Option<Authenticated>,
 }
 
 #[derive(Clone)]
-struct Known {
+struct Authenticated {
     mechanism: Mechanism,
     principal: Arc<Principal>,
     /// When it last re-authenticated.
@@ -64,51 +64,51 @@ struct Known {
     until: Option<Duration>,
 }
 
-impl fmt::Debug for Login {
+impl fmt::Debug for SaslSession {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Login").finish_non_exhaustive()
     }
 }
 
-pub(crate) enum Taken {
+pub(crate) enum SaslOutcome {
     /// Not part of authentication: dispatch it.
     Passed,
     Answered(Reply),
     /// Authentication succeeded; the peer carries the new principal.
-    Proved(Arc<Peer>, Reply),
+    Authenticated(Arc<Peer>, Reply),
 }
 
-impl Login {
+impl SaslSession {
     /// The state of a new connection; `None` if its listener requires no authentication.
-    pub(crate) fn begin(logins: &Arc<Logins>, peer: &Peer) -> Option<Box<Self>> {
-        let listener = Arc::clone(logins.rules.of(&peer.listener)?);
-        Some(Box::new(Self { logins: Arc::clone(logins), listener, state: State::Stranger }))
+    pub(crate) fn begin(authenticator: &Arc<Authenticator>, peer: &Peer) -> Option<Box<Self>> {
+        let listener = Arc::clone(authenticator.rules.of(&peer.listener)?);
+        Some(Box::new(Self { authenticator: Arc::clone(authenticator), listener, state: State::Stranger }))
     }
 
     /// The frame size limits that apply until the client has authenticated.
     pub(crate) fn stranger(&self) -> Option<Stranger> {
         let is_bare = match &self.state {
-            State::Known(_) => return None,
-            State::Proving(Proving { before: Some(_), .. }) => return None,
-            State::Proving(proving) => proving.is_bare,
+            State::Authenticated(_) => return None,
+            State::Authenticating(Authenticating { before: Some(_), .. }) => return None,
+            State::Authenticating(proving) => proving.is_bare,
             State::Stranger | State::Refused => false,
         };
         let min = if is_bare { 0 } else { REQUEST_BYTES_MIN };
-        Some(Stranger { frame_bytes: min..=self.logins.rules.receive_bytes_max })
+        Some(Stranger { frame_bytes: min..=self.authenticator.rules.receive_bytes_max })
     }
 
     /// Handles SASL frames, and closes the connection for requests that require authentication first.
-    pub(crate) fn take(&mut self, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
-        let now = self.logins.clock.elapsed();
+    pub(crate) fn take(&mut self, peer: &Arc<Peer>, frame: &Bytes) -> SaslOutcome {
+        let now = self.authenticator.clock.elapsed();
         match std::mem::replace(&mut self.state, State::Refused) {
-            State::Refused => Taken::Answered(Reply::Now(Answer::Silence)),
-            State::Proving(proving) => self.prove(proving, peer, frame),
+            State::Refused => SaslOutcome::Answered(Reply::Now(Answer::Silence)),
+            State::Authenticating(proving) => self.authenticate(proving, peer, frame),
             State::Stranger => match api_key(frame) {
                 Some(ApiKey::ApiVersions) => {
                     self.state = State::Stranger;
-                    Taken::Passed
+                    SaslOutcome::Passed
                 }
-                Some(ApiKey::SaslHandshake) => self.shake_hands(None, peer, frame),
+                Some(ApiKey::SaslHandshake) => self.handshake(None, peer, frame),
                 Some(other) => {
                     closed(format!("unexpected {} request before SASL authentication", other.name()))
                 }
@@ -116,30 +116,30 @@ impl Login {
                     closed("the client sent something other than a Kafka request before SASL authentication")
                 }
             },
-            State::Known(known) => {
+            State::Authenticated(known) => {
                 let is_soon = known.again.is_some_and(|again| now < again + REAUTHENTICATION_PAUSE);
                 if known.until.is_some() && !is_soon && api_key(frame) == Some(ApiKey::SaslHandshake) {
-                    return self.shake_hands(Some(known), peer, frame);
+                    return self.handshake(Some(known), peer, frame);
                 }
                 if known.until.is_some_and(|until| now > until) {
                     return closed(
                         "the SASL session expired without re-authentication (connections.max.reauth.ms)",
                     );
                 }
-                self.state = State::Known(known);
-                Taken::Passed
+                self.state = State::Authenticated(known);
+                SaslOutcome::Passed
             }
         }
     }
 
     /// Whether the client has authenticated and its session has not expired.
-    pub(crate) fn holds(&self) -> bool {
-        let State::Known(known) = &self.state else { return false };
-        known.until.is_none_or(|until| self.logins.clock.elapsed() <= until)
+    pub(crate) fn is_authenticated(&self) -> bool {
+        let State::Authenticated(known) = &self.state else { return false };
+        known.until.is_none_or(|until| self.authenticator.clock.elapsed() <= until)
     }
 
     /// SaslHandshake: the client chooses a mechanism.
-    fn shake_hands(&mut self, before: Option<Known>, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
+    fn handshake(&mut self, before: Option<Authenticated>, peer: &Arc<Peer>, frame: &Bytes) -> SaslOutcome {
         let (call, request) = match read::<SaslHandshakeRequest>(peer, frame) {
             Ok(read) => read,
             Err(refusal) => return closed(refusal.to_string()),
@@ -158,13 +158,13 @@ impl Login {
         };
         let is_bare = call.version < TOKENS_IN_REQUESTS_FROM;
         let exchange = Exchange::begin(mechanism.mechanism);
-        self.state = State::Proving(Proving { mechanism, exchange, is_bare, before });
-        Taken::Answered(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
+        self.state = State::Authenticating(Authenticating { mechanism, exchange, is_bare, before });
+        SaslOutcome::Answered(call.reply(&SaslHandshakeResponse { mechanisms, ..Default::default() }))
     }
 
     /// SaslAuthenticate, or a bare token.
-    fn prove(&mut self, proving: Proving, peer: &Arc<Peer>, frame: &Bytes) -> Taken {
-        let Proving { mechanism, exchange, is_bare, before } = proving;
+    fn authenticate(&mut self, proving: Authenticating, peer: &Arc<Peer>, frame: &Bytes) -> SaslOutcome {
+        let Authenticating { mechanism, exchange, is_bare, before } = proving;
         let (call, token) = if is_bare {
             (None, frame.clone())
         } else {
@@ -173,26 +173,26 @@ impl Login {
                 Err(refusal) => return closed(refusal.to_string()),
             }
         };
-        let image = self.logins.controller.image();
-        let world = World {
+        let image = self.authenticator.controller.image();
+        let context = ExchangeContext {
             image: &image,
-            nodes: self.logins.rules.nodes.as_ref(),
-            tokens: &self.logins.tokens,
-            now_ms: self.logins.clock.now_ms(),
+            nodes: self.authenticator.rules.nodes.as_ref(),
+            tokens: &self.authenticator.tokens,
+            now_ms: self.authenticator.clock.now_ms(),
         };
         let step = exchange
-            .step(&token, &mechanism, &world)
+            .step(&token, &mechanism, &context)
             .and_then(|step| step.by(before.as_ref().map(|it| &*it.principal)));
         match step {
-            Ok(Step::Asked(question, exchange)) => {
-                self.state = State::Proving(Proving { mechanism, exchange, is_bare, before });
-                Taken::Answered(Reply::Now(answer(call.as_ref(), &question, None)))
+            Ok(Step::Challenge(question, exchange)) => {
+                self.state = State::Authenticating(Authenticating { mechanism, exchange, is_bare, before });
+                SaslOutcome::Answered(Reply::Now(answer(call.as_ref(), &question, None)))
             }
-            Ok(Step::Proved { last, principal, expires_ms }) => {
-                let lifetime = mechanism.lifetime(expires_ms.map(|expires_ms| expires_ms - world.now_ms));
-                let now = self.logins.clock.elapsed();
+            Ok(Step::Authenticated { last, principal, expires_ms }) => {
+                let lifetime = mechanism.lifetime(expires_ms.map(|expires_ms| expires_ms - context.now_ms));
+                let now = self.authenticator.clock.elapsed();
                 let principal = Arc::new(principal);
-                self.state = State::Known(Known {
+                self.state = State::Authenticated(Authenticated {
                     mechanism: mechanism.mechanism,
                     principal: Arc::clone(&principal),
                     again: before.map(|_| now),
@@ -200,7 +200,7 @@ impl Login {
                 });
                 tracing::debug!(peer = &*peer.address, %principal, "authenticated with {}", mechanism.mechanism);
                 let reply = Reply::Now(answer(call.as_ref(), &last, lifetime));
-                Taken::Proved(Arc::new(Peer { principal, ..Peer::clone(peer) }), reply)
+                SaslOutcome::Authenticated(Arc::new(Peer { principal, ..Peer::clone(peer) }), reply)
             }
             Err(refused) => {
                 let told = exchange::told(mechanism.mechanism, before.is_some());
@@ -217,10 +217,10 @@ impl Login {
     }
 
     /// Sends `last` and closes the connection, after a delay that slows down password guessing.
-    fn refuse(&self, last: Answer, reason: String) -> Taken {
+    fn refuse(&self, last: Answer, reason: String) -> SaslOutcome {
         let pieces = if let Answer::Send(pieces) = last { pieces } else { Vec::new() };
-        let (clock, delay) = (Arc::clone(&self.logins.clock), self.logins.rules.refusal_delay);
-        Taken::Answered(Reply::Later(Box::pin(async move {
+        let (clock, delay) = (Arc::clone(&self.authenticator.clock), self.authenticator.rules.refusal_delay);
+        SaslOutcome::Answered(Reply::Later(Box::pin(async move {
             clock.wait(delay).await;
             Answer::Last { pieces, reason }
         })))
@@ -233,8 +233,8 @@ fn api_key(frame: &Bytes) -> Option<ApiKey> {
     ApiKey::from_key(i16::from_be_bytes([key[0], key[1]]))
 }
 
-fn closed(reason: impl Into<String>) -> Taken {
-    Taken::Answered(Reply::Now(Answer::Close { reason: reason.into() }))
+fn closed(reason: impl Into<String>) -> SaslOutcome {
+    SaslOutcome::Answered(Reply::Now(Answer::Close { reason: reason.into() }))
 }
 
 /// Decodes the only request that is valid in the current state.

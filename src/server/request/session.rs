@@ -6,10 +6,10 @@ use klamm_net::{Peer, Stranger};
 use tracing::debug;
 
 use super::call::Call;
-use super::census::{Census, Counted};
-use super::intake::Intake;
-use super::sasl::Login;
-use crate::access::authentication::Logins;
+use super::census::{ConnectionCounts, CountedConnection};
+use super::intake::AppendOrder;
+use super::sasl::SaslSession;
+use crate::access::authentication::Authenticator;
 use crate::access::client_quotas::{Account, ClientQuotas};
 use crate::lifeline::Lifeline;
 use crate::share::ShareConnection;
@@ -18,8 +18,8 @@ use crate::share::ShareConnection;
 pub struct Session {
     pub peer: Arc<Peer>,
     /// Set if the listener requires SASL.
-    pub(crate) login: Option<Box<Login>>,
-    pub intake: Intake,
+    pub(crate) login: Option<Box<SaslSession>>,
+    pub intake: AppendOrder,
     /// Set if a broker sends its heartbeats on this connection.
     pub lifeline: Option<Lifeline>,
     /// The quota account; `None` on a controller listener.
@@ -27,16 +27,16 @@ pub struct Session {
     /// Keeps the connection's share sessions open.
     pub(crate) shares: Option<Arc<ShareConnection>>,
     /// `None` on a controller listener.
-    counted: Option<Counted>,
+    counted: Option<CountedConnection>,
 }
 
 impl Session {
     #[must_use]
-    pub(crate) fn new(peer: Peer, logins: &Arc<Logins>) -> Self {
+    pub(crate) fn new(peer: Peer, authenticator: &Arc<Authenticator>) -> Self {
         Self {
-            login: Login::begin(logins, &peer),
+            login: SaslSession::begin(authenticator, &peer),
             peer: Arc::new(peer),
-            intake: Intake::default(),
+            intake: AppendOrder::default(),
             lifeline: None,
             account: None,
             shares: None,
@@ -52,21 +52,21 @@ impl Session {
 
     /// Whether requests can go straight to the log: authentication is current, there are no quotas, and no append is
     /// waiting.
-    pub(crate) fn is_unhindered(&self) -> bool {
-        self.login.as_ref().is_none_or(|login| login.holds())
+    pub(crate) fn allows_fast_path(&self) -> bool {
+        self.login.as_ref().is_none_or(|login| login.is_authenticated())
             && self.account.as_ref().is_none_or(Account::is_free)
             && self.intake.is_empty()
     }
 
     /// Subjects the connection to client quotas.
     #[must_use]
-    pub fn held_to(self, quotas: &Arc<ClientQuotas>) -> Self {
+    pub fn with_quotas(self, quotas: &Arc<ClientQuotas>) -> Self {
         Self { account: Some(Account::new(quotas)), ..self }
     }
 
     /// Includes the connection in the connection metrics.
     #[must_use]
-    pub fn counted_in(self, census: &Arc<Census>) -> Self {
+    pub fn counted_in(self, census: &Arc<ConnectionCounts>) -> Self {
         let counted = census.count(&self.peer.listener);
         Self { counted: Some(counted), ..self }
     }
@@ -81,9 +81,9 @@ impl Session {
     }
 
     /// Records the client's software name and version (ApiVersions 3 and later).
-    pub fn greet(&mut self, name: &str, version: &str) {
+    pub fn set_software(&mut self, name: &str, version: &str) {
         if let Some(counted) = &mut self.counted {
-            counted.greet(name, version);
+            counted.set_software(name, version);
         }
         debug!(peer = &*self.peer.address, name, version, "client");
     }
@@ -91,6 +91,6 @@ impl Session {
     /// The client's software name and version; `None` on a controller listener.
     #[must_use]
     pub fn software(&self) -> Option<(&str, &str)> {
-        self.counted.as_ref().map(Counted::software)
+        self.counted.as_ref().map(CountedConnection::software)
     }
 }

@@ -5,34 +5,34 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use klamm_metadata::Image;
-use klamm_metadata::rights::authorizer_of;
+use klamm_metadata::authorization::authorizer_of;
 use klamm_replication::{Partitions, SessionCache, Throttle};
 use klamm_types::{BrokerId, TopicPartition, Uuid, random};
 use tokio::sync::watch;
 use tracing::error;
 
 use super::absent_directory::AbsentDirectory;
-use super::metadata_publisher::warn_of_passed_over;
+use super::metadata_publisher::warn_of_ignored_settings;
 use super::{BrokerError, BrokerOptions};
 use crate::access::client_quotas::ClientQuotas;
 use crate::broker::Broker;
 use crate::core::{Core, Failures};
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::request::request_times::RequestTimes;
 use crate::schema_check::SchemaCheck;
-use crate::share::{Persister, ShareStates, Shares};
+use crate::share::{Persister, ShareCoordinator, SharePartitionManager};
 use crate::tasks::flusher::{Flusher, OnFailure};
-use crate::tasks::isr::{AskController, IsrQueue};
+use crate::tasks::isr::{AlterPartitionSender, IsrQueue};
 use crate::telemetry::Telemetry;
 use crate::transactions::verifier::TransactionVerifier;
-use crate::transactions::{TransactionServices, Transactions};
+use crate::transactions::{TransactionCoordinator, TransactionServices};
 
 /// Opens the logs that the metadata assigns to this broker, on up to `threads` threads. Blocks.
 pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<Core>, BrokerError> {
     let BrokerOptions { node_id, controller, directories, clock, .. } = options;
     let (id, image) = (BrokerId(*node_id), controller.image());
     let config = Arc::new(image.broker_config(&options.config, id.0));
-    warn_of_passed_over(&options.config, &config);
+    warn_of_ignored_settings(&options.config, &config);
     let partitions = Arc::new(Partitions::open(
         id,
         Arc::clone(directories),
@@ -89,18 +89,18 @@ pub(super) fn start_flusher(core: &Core) -> Result<Flusher, BrokerError> {
     let failures = core.failures.clone();
     let on_failure: Arc<OnFailure> = Arc::new(move |partition, error| {
         error!(partition = %partition.id(), "cannot flush the log: {error}");
-        failures.look();
+        failures.check();
     });
-    Flusher::start(core.partitions.surroundings(), &on_failure)
+    Flusher::start(core.partitions.context(), &on_failure)
         .map_err(|error| BrokerError::Internal(format!("cannot start a thread to flush logs: {error}")))
 }
 
 pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> {
     let (config, image) = (core.config(), core.image());
-    let share_states = ShareStates::new(&core, Arc::new(()));
+    let share_states = ShareCoordinator::new(&core, Arc::new(()));
     let persister = Persister::new(&share_states);
-    let groups = Groups::new(&core, Arc::clone(&persister));
-    let transactions = Transactions::new(&core, TransactionServices::new(Arc::clone(&groups)));
+    let groups = GroupCoordinator::new(&core, Arc::clone(&persister));
+    let transactions = TransactionCoordinator::new(&core, TransactionServices::new(Arc::clone(&groups)));
     let schemas = SchemaCheck::default();
     schemas.set_awaited(options.awaits_schemas);
     Arc::new(Broker {
@@ -108,15 +108,15 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
         verifier: TransactionVerifier::new(&transactions),
         transactions,
         share_states,
-        shares: Shares::new(&core, persister),
+        shares: SharePartitionManager::new(&core, persister),
         sessions: SessionCache::new(config.fetch_session_slots_max, random::seed()),
         leader_throttle: Throttle::new(config.quota_windows.replication),
-        isr: Arc::new(IsrQueue::new(Box::new(AskController(core.controller.clone())))),
+        isr: Arc::new(IsrQueue::new(Box::new(AlterPartitionSender(core.controller.clone())))),
         mover: Arc::default(),
         leaders: Arc::default(),
         schemas,
         certificates: Arc::clone(&options.certificates),
-        logins: Arc::clone(&options.logins),
+        authenticator: Arc::clone(&options.authenticator),
         authorizer: config.authorizer.as_ref().map(authorizer_of),
         quotas: ClientQuotas::new(
             Arc::clone(&core.clock),

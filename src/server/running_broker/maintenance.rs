@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_coordinator::transactions::{Answer, Request};
+use klamm_coordinator::transactions::{Request, Response};
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_storage::StorageError;
@@ -16,7 +16,7 @@ use super::RunningBroker;
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::tasks::{cleaner, housekeeping};
-use crate::transactions::Transactions;
+use crate::transactions::TransactionCoordinator;
 
 /// No further log is compacted after this time.
 const COMPACTION_TIME: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const COMPACTION_TIME: Duration = Duration::from_secs(1);
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
 /// The timeout and the polling interval for the markers of prepared transactions.
 const MARKERS_WAIT: Duration = Duration::from_secs(10);
-const MARKERS_LOOK: Duration = Duration::from_millis(5);
+const MARKERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Resolves when the work is done, or with `None` if the broker began to stop first; the caller must then ask the next
 /// process that locks the directory. The work continues if this future is dropped, and shutdown waits for it.
@@ -76,7 +76,7 @@ async fn settle(broker: &Broker) -> Option<()> {
     tokio::select! {
         biased;
         () = core.stopping() => None,
-        () = async { core.partitions_made().await; markers_written(&broker.transactions).await } => Some(()),
+        () = async { core.metadata_applied().await; markers_written(&broker.transactions).await } => Some(()),
     }
 }
 
@@ -84,12 +84,12 @@ fn flush_all(core: &Core) -> Result<(), StorageError> {
     let partitions = core.partitions.all();
     // The flusher threads work in parallel; this thread then waits for each log or finds it flushed.
     for partition in &partitions {
-        if partition.look(|log| log.flushed_offset() < log.log_end_offset()) {
+        if partition.peek_log(|log| log.flushed_offset() < log.log_end_offset()) {
             partition.flush_soon();
         }
     }
     let flushed = partitions.iter().try_for_each(|partition| partition.flush());
-    core.failures.look_again();
+    core.failures.check_if_changed();
     flushed?;
     // Logs in a failed directory are skipped without an error above.
     let failure = core.directories.all().iter().find_map(|directory| directory.health().failure());
@@ -98,16 +98,16 @@ fn flush_all(core: &Core) -> Result<(), StorageError> {
 
 /// Waits until every prepared transaction has its markers. Readers of the directory rely on markers alone, and the
 /// process that prepared the transaction may have been killed.
-async fn markers_written(transactions: &Transactions) {
+async fn markers_written(transactions: &TransactionCoordinator) {
     let core = &transactions.core;
     let state_filters = ["PrepareCommit", "PrepareAbort"].map(Str::from_static).to_vec();
     let request = ListTransactionsRequest { state_filters, ..Default::default() };
     let deadline = core.clock.elapsed() + MARKERS_WAIT;
     while core.clock.elapsed() < deadline {
         let mut is_pending = false;
-        for asking in transactions.ask_all(0, || Request::ListTransactions(request.clone())) {
+        for asking in transactions.submit_to_all(0, || Request::ListTransactions(request.clone())) {
             is_pending |= match asking.outcome().await {
-                Ok(Answer::ListTransactions(listed)) => !listed.transaction_states.is_empty(),
+                Ok(Response::ListTransactions(listed)) => !listed.transaction_states.is_empty(),
                 Ok(_) => false,
                 Err(code) => code == ErrorCode::CoordinatorLoadInProgress,
             };
@@ -115,6 +115,6 @@ async fn markers_written(transactions: &Transactions) {
         if !is_pending {
             return;
         }
-        core.clock.wait(MARKERS_LOOK).await;
+        core.clock.wait(MARKERS_POLL_INTERVAL).await;
     }
 }

@@ -11,13 +11,13 @@ use tracing::{error, warn};
 
 use crate::access::connection_limits;
 use crate::broker::Broker;
-use crate::tasks::fetcher_sources::NodeSources;
+use crate::tasks::fetcher_sources::BrokerFetcherContext;
 
 /// Applies dynamic configuration first, then partitions, then coordinators. When the broker begins to stop, it finishes
 /// the current image.
 pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let mut changes = broker.core.controller.changes();
-    let fetchers = Fetchers::new(Arc::new(NodeSources(Arc::clone(&broker.core))));
+    let fetchers = Fetchers::new(Arc::new(BrokerFetcherContext(Arc::clone(&broker.core))));
     loop {
         let image = Arc::clone(&changes.borrow_and_update());
         let (worker, quotas) = (Arc::clone(&broker), quotas.clone());
@@ -28,7 +28,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
                 // Keep the same `Arc`, so that nothing is reconfigured.
                 before
             } else {
-                warn_of_passed_over(&before, &config);
+                warn_of_ignored_settings(&before, &config);
                 limit_connections(&quotas, &config);
                 worker.certificates.follow(&config);
                 config
@@ -63,9 +63,9 @@ pub(super) fn limit_connections(quotas: &ConnectionQuotas, config: &BrokerConfig
 }
 
 /// Warns about each ignored dynamic setting that `before` did not already ignore.
-pub(super) fn warn_of_passed_over(before: &BrokerConfig, config: &BrokerConfig) {
-    let known: Vec<_> = before.passed_over().collect();
-    for error in config.passed_over().filter(|error| !known.contains(error)) {
+pub(super) fn warn_of_ignored_settings(before: &BrokerConfig, config: &BrokerConfig) {
+    let known: Vec<_> = before.ignored_settings().collect();
+    for error in config.ignored_settings().filter(|error| !known.contains(error)) {
         warn!("a dynamic broker setting is ignored: {error}{}", consequence_for_topics(error));
     }
 }

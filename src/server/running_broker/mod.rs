@@ -18,7 +18,7 @@ use klamm_net::listener::{Attacher, Gate, Listener};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_security::quotas::AddressRates;
-use klamm_storage::{LogDirectories, LogPoint, StorageError};
+use klamm_storage::{LogCheckpoint, LogDirectories, StorageError};
 use klamm_types::{Clock, task};
 use thiserror::Error;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
@@ -27,16 +27,16 @@ pub use self::absent_directory::{AbsentDirectory, abbreviated_list};
 pub use self::maintenance::Work;
 use self::metadata_publisher::limit_connections;
 use crate::access::audit_log::AuditLog;
-use crate::access::authentication::Logins;
-use crate::access::certificates::{Calls, Certificates};
+use crate::access::authentication::Authenticator;
+use crate::access::certificates::{Certificates, OutgoingOptions};
 use crate::access::{audit_topic, connection_limits};
 use crate::broker::Broker;
 use crate::coordinators;
 use crate::core::Core;
-use crate::metrics::Subject;
+use crate::metrics::MetricsSource;
 use crate::schema_check::KnowSchemas;
 use crate::tasks::flusher::Flusher;
-use crate::tasks::replica_directories::{self, Untold};
+use crate::tasks::replica_directories::{self, PendingAssignments};
 use crate::tasks::{cleaner, housekeeping, isr, mover};
 use crate::transactions::verifier::VerifyTransactions;
 
@@ -54,8 +54,8 @@ pub struct BrokerOptions {
     pub controller: Controller,
     pub directories: Arc<LogDirectories>,
     pub certificates: Arc<Certificates>,
-    pub calls: Calls,
-    pub logins: Arc<Logins>,
+    pub calls: OutgoingOptions,
+    pub authenticator: Arc<Authenticator>,
     pub connection_limits: ConnectionLimits,
     /// Whether the caller will call [`RunningBroker::know_schemas_by`].
     pub awaits_schemas: bool,
@@ -111,21 +111,21 @@ impl RunningBroker {
         let gate = Gate::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
         let mut running = Self { broker, gate, flusher, tasks: Vec::new(), workers: Vec::new() };
         let is_standalone = !core.controller.is_member();
-        let mut untold = Untold::default();
+        let mut assignments = PendingAssignments::default();
         if is_standalone {
             // The local controller responds immediately.
-            untold.tell(&core).await;
+            assignments.tell(&core).await;
         }
-        running.spawn_background_tasks(quotas, untold);
+        running.spawn_background_tasks(quotas, assignments);
         if is_standalone {
             // A partition that was found in another directory gets its leader with the image that records this.
-            core.partitions_made().await;
+            core.metadata_applied().await;
         }
         options.listeners.into_iter().for_each(|listener| running.gate.open(listener));
         Ok(running)
     }
 
-    fn spawn_background_tasks(&mut self, quotas: ConnectionQuotas, untold: Untold) {
+    fn spawn_background_tasks(&mut self, quotas: ConnectionQuotas, assignments: PendingAssignments) {
         let broker = Arc::clone(&self.broker);
         let core = || Arc::clone(&broker.core);
         self.spawn(coordinators::run(Arc::clone(&broker.groups)));
@@ -133,7 +133,7 @@ impl RunningBroker {
         self.spawn(coordinators::run(Arc::clone(&broker.share_states)));
         self.spawn(Arc::clone(&broker.certificates).watch(Arc::clone(&broker.core.clock)));
         self.spawn(broker.core.controller.clone().remove_expired_tokens());
-        self.spawn(Arc::clone(&broker.logins).keep_keys());
+        self.spawn(Arc::clone(&broker.authenticator).refresh_keys());
         broker.groups.follow();
         broker.transactions.follow();
         broker.share_states.follow();
@@ -142,7 +142,7 @@ impl RunningBroker {
         self.spawn_worker(cleaner::run(core()));
         self.spawn_worker(mover::run(core(), Arc::clone(&broker.mover)));
         self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
-        self.spawn_worker(replica_directories::run(core(), untold));
+        self.spawn_worker(replica_directories::run(core(), assignments));
     }
 
     /// Runs a task that is aborted at shutdown.
@@ -166,8 +166,8 @@ impl RunningBroker {
     }
 
     #[must_use]
-    pub fn metrics_subject(&self) -> Subject {
-        Subject::of_broker(&self.broker)
+    pub fn metrics_subject(&self) -> MetricsSource {
+        MetricsSource::of_broker(&self.broker)
     }
 
     /// Serves a connection that did not come through a listener.
@@ -205,7 +205,7 @@ impl RunningBroker {
 
     /// Gives clients up to `drain` to receive outstanding responses, ends the tasks, and closes the logs. Returns the
     /// offsets to checkpoint.
-    pub async fn stop(self, drain: Duration) -> Result<Vec<LogPoint>, BrokerError> {
+    pub async fn stop(self, drain: Duration) -> Result<Vec<LogCheckpoint>, BrokerError> {
         let Self { broker, gate, flusher, tasks, workers } = self;
         broker.core.stopping.send_replace(true);
         gate.close(drain).await;

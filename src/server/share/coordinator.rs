@@ -5,28 +5,28 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
-use klamm_coordinator::share::state::{self, Answer, Request, Surroundings, batches_of, replay};
+use klamm_coordinator::share::state::{self, Request, Response, StepContext, batches_of, replay};
 use klamm_coordinator::{Client, LogError};
-use klamm_metadata::rights::{Allowed, named};
+use klamm_metadata::authorization::{Authorized, named};
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_replication::PartitionError;
 use klamm_types::Offset;
 use tokio::task::spawn_blocking;
 
 use crate::coordinators::{
-    Around, Asked, Asking, Coordinators, Effects, MIN_IN_SYNC, Shard, Slot, Step, codec_of,
+    Asked, Coordinators, Effects, MIN_IN_SYNC, PendingOutcome, Shard, ShardContext, Slot, Step, codec_of,
 };
 use crate::inter_broker::internal_producer::setting;
 
-pub type ShareStates = Coordinators<state::Shard>;
+pub type ShareCoordinator = Coordinators<state::Shard>;
 
 /// The log below this offset may be deleted.
 pub struct Prune(Offset);
 
-impl ShareStates {
+impl ShareCoordinator {
     /// Handles a request from this broker or another one. `id` is the share key as text.
-    pub fn ask_as_broker(&self, id: &str, request: Request) -> Asking<Answer> {
-        self.ask(Ok(Allowed::by_broker(id)), Client::default(), 0, request)
+    pub fn submit_as_broker(&self, id: &str, request: Request) -> PendingOutcome<Response> {
+        self.ask(Ok(Authorized::by_broker(id)), Client::default(), 0, request)
     }
 }
 
@@ -35,9 +35,9 @@ impl Shard for state::Shard {
     const WHAT: &'static str = "share partitions";
     type Named = named::Group;
     type Request = Request;
-    type Answer = Answer;
-    type News = std::convert::Infallible;
-    type Errand = Prune;
+    type Response = Response;
+    type Event = std::convert::Infallible;
+    type SideEffect = Prune;
     type Services = ();
 
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
@@ -67,13 +67,13 @@ impl Shard for state::Shard {
 
     fn step(
         &mut self,
-        around: &Around<'_>,
+        around: &ShardContext<'_>,
         (): &(),
         step: Step<'_, Self>,
     ) -> Result<Effects<Self>, LogError> {
-        let Around { now, image, record_bytes_max, log_end, .. } = *around;
+        let ShardContext { now, image, record_bytes_max, log_end, .. } = *around;
         let settings = &around.config.groups.share.coordinator;
-        let around = Surroundings { now, image, settings, record_bytes_max, log_end };
+        let around = StepContext { now, image, settings, record_bytes_max, log_end };
         let (mut records, mut answers, mut errands) = (Vec::new(), Vec::new(), Vec::new());
         match step {
             Step::Loaded => self.loaded(&around),

@@ -14,11 +14,11 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
 use tracing::{error, warn};
 
-use super::reader::{Reader, Room};
-use super::sessions::Shares;
+use super::reader::{Reader, ResponseSpace};
+use super::sessions::SharePartitionManager;
 use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
-use crate::inter_broker::internal_producer::make_topic;
+use crate::inter_broker::internal_producer::ensure_topic;
 
 /// The backoff after a retriable error.
 const RETRY: Duration = Duration::from_millis(500);
@@ -26,29 +26,30 @@ const RETRY: Duration = Duration::from_millis(500);
 const HEADER_OVERHEAD: usize = 4;
 
 /// Writes the dead letters. After a retriable error, backs off and returns `false`.
-pub(super) async fn write(shares: &Shares, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
+pub(super) async fn write(shares: &SharePartitionManager, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
     let settings = shares.delivery_settings(&slot.key.group);
     let Some(topic) = &settings.dead_letter_topic else { return true };
-    let written =
-        async { Post::open(shares, slot, topic).await?.write(letters, settings.copies_dead_letters).await };
+    let written = async {
+        DeadLetterWriter::open(shares, slot, topic).await?.write(letters, settings.copies_dead_letters).await
+    };
     let Err(failure) = written.await else { return true };
-    let may_pass = failure.code.is_retriable();
-    let then = if may_pass { "retrying" } else { "records are archived without them" };
+    let is_retriable = failure.code.is_retriable();
+    let then = if is_retriable { "retrying" } else { "records are archived without them" };
     error!(
         group = &*slot.key.group,
         partition = %slot.partition.id(),
         topic,
         "cannot write dead letters: {failure}; {then}"
     );
-    if may_pass {
+    if is_retriable {
         shares.core.clock.wait(RETRY).await;
     }
-    !may_pass
+    !is_retriable
 }
 
 /// Batches the dead letters of one share partition.
-struct Post<'a> {
-    shares: &'a Shares,
+struct DeadLetterWriter<'a> {
+    shares: &'a SharePartitionManager,
     slot: &'a ShareSlot,
     topic: &'a str,
     index: i32,
@@ -58,8 +59,12 @@ struct Post<'a> {
     batch: BatchBuilder,
 }
 
-impl<'a> Post<'a> {
-    async fn open(shares: &'a Shares, slot: &'a ShareSlot, topic: &'a str) -> Result<Self, Failure> {
+impl<'a> DeadLetterWriter<'a> {
+    async fn open(
+        shares: &'a SharePartitionManager,
+        slot: &'a ShareSlot,
+        topic: &'a str,
+    ) -> Result<Self, Failure> {
         let config = shares.core.config();
         let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
         let prefix = &config.groups.share.dead_letter_prefix;
@@ -74,7 +79,7 @@ impl<'a> Post<'a> {
                     "the topic does not exist; create it with {DEAD_LETTERS_ENABLE}=true"
                 ));
             }
-            make_topic(
+            ensure_topic(
                 &shares.core,
                 topic,
                 &[(DEAD_LETTERS_ENABLE, "true"), ("message.timestamp.type", "CreateTime")],
@@ -121,7 +126,7 @@ impl<'a> Post<'a> {
         if self.slot.with_log(|log| Ok((log.high_watermark().0..log.log_end_offset().0).contains(&first)))? {
             return Err(ErrorCode::OffsetNotAvailable.into());
         }
-        let mut reader = Reader::new(self.slot, false, Room::NONE)?;
+        let mut reader = Reader::new(self.slot, false, ResponseSpace::NONE)?;
         let mut records = BTreeMap::new();
         let Some(batch) = reader.batch(first).filter(|batch| batch.first <= last) else {
             return Ok((records, last));

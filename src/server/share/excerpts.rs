@@ -6,8 +6,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use klamm_record::{
-    BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, Excerpt, InflateLimits, Landmarks, Scratch,
-    inflate_to_vec,
+    BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, DecompressionLimits, Excerpt, RecordPositions, Scratch,
+    decompress_to_vec,
 };
 use klamm_replication::Partition;
 use klamm_storage::Region;
@@ -18,7 +18,7 @@ use super::reader::read;
 
 /// The size of the cache. Only compressed batches take more than 1 % of their size.
 const KEPT_BYTES_MAX: usize = 64 << 20;
-const INFLATED_MAX: InflateLimits = InflateLimits { floor_bytes: 32 << 20, ratio: 1 };
+const INFLATED_MAX: DecompressionLimits = DecompressionLimits { floor_bytes: 32 << 20, ratio: 1 };
 /// A batch up to this size is sent whole.
 const SMALL_BYTES: usize = 8 << 10;
 
@@ -36,7 +36,7 @@ struct Kept {
 }
 
 struct Opened {
-    landmarks: Landmarks,
+    landmarks: RecordPositions,
     /// The records of a compressed batch; others are read from the log.
     inflated: Option<Box<[u8]>>,
 }
@@ -100,10 +100,15 @@ impl Opened {
         let inflated: Option<Box<[u8]>> = match batch.header.codec().ok()? {
             Codec::None => None,
             codec => Some(
-                inflate_to_vec(codec, batch.payload(), &INFLATED_MAX, &mut Scratch::default()).ok()?.into(),
+                decompress_to_vec(codec, batch.payload(), &INFLATED_MAX, &mut Scratch::default())
+                    .ok()?
+                    .into(),
             ),
         };
-        Some(Self { landmarks: Landmarks::of(inflated.as_deref().unwrap_or(batch.payload()))?, inflated })
+        Some(Self {
+            landmarks: RecordPositions::of(inflated.as_deref().unwrap_or(batch.payload()))?,
+            inflated,
+        })
     }
 
     fn size(&self) -> usize {

@@ -14,7 +14,7 @@ use klamm_types::task;
 use tracing::warn;
 
 use super::dead_letters;
-use super::sessions::Shares;
+use super::sessions::SharePartitionManager;
 use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
 
@@ -22,9 +22,9 @@ use crate::core::error_map::Failure;
 const RETRY: Duration = Duration::from_millis(200);
 
 /// Runs until leadership is lost, the share partition is unused, or the broker stops.
-pub(super) async fn run(shares: Arc<Shares>, slot: Arc<ShareSlot>) {
-    let keeper = Keeper { shares, slot };
-    let Keeper { shares, slot } = &keeper;
+pub(super) async fn run(shares: Arc<SharePartitionManager>, slot: Arc<ShareSlot>) {
+    let keeper = SharePartitionTask { shares, slot };
+    let SharePartitionTask { shares, slot } = &keeper;
     let end = tokio::select! {
         biased;
         kept = keeper.keep() => kept.err(),
@@ -38,15 +38,15 @@ pub(super) async fn run(shares: Arc<Shares>, slot: Arc<ShareSlot>) {
     slot.waiters.notify_all();
 }
 
-struct Keeper {
-    shares: Arc<Shares>,
+struct SharePartitionTask {
+    shares: Arc<SharePartitionManager>,
     slot: Arc<ShareSlot>,
 }
 
-impl Keeper {
+impl SharePartitionTask {
     async fn keep(&self) -> Result<(), Failure> {
         let Self { shares, slot } = self;
-        while slot.is_in_office() && !self.is_retired() {
+        while slot.is_leader_in_epoch() && !self.is_retired() {
             self.expire_locks();
             self.begin_dead_letters();
             let is_write_due = slot.lock().share.as_ref().map(SharePartition::is_write_due);
@@ -76,7 +76,7 @@ impl Keeper {
 
     async fn load(&self) -> Result<(), Failure> {
         let Self { shares, slot } = self;
-        let mut stored = shares.persister.read(&slot.key, slot.epoch.0).await.map_err(for_members)?;
+        let mut stored = shares.persister.read(&slot.key, slot.epoch.0).await.map_err(error_for_consumer)?;
         let settings = shares.delivery_settings(&slot.key.group);
         let is_new = stored.start_offset < 0;
         if is_new {
@@ -142,9 +142,9 @@ impl Keeper {
         drop(held);
         for receipt in receipts {
             // The member may have disconnected.
-            let _ = receipt.send(outcome.map_err(for_members));
+            let _ = receipt.send(outcome.map_err(error_for_consumer));
         }
-        if is_reset { Ok(()) } else { outcome.map_err(for_members) }
+        if is_reset { Ok(()) } else { outcome.map_err(error_for_consumer) }
     }
 
     fn expire_locks(&self) {
@@ -191,7 +191,7 @@ impl Keeper {
 }
 
 /// Translates a share coordinator's error into a code that share consumers handle.
-fn for_members(code: ErrorCode) -> Failure {
+fn error_for_consumer(code: ErrorCode) -> Failure {
     let known = match code {
         ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => ErrorCode::NotLeaderOrFollower,
         ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition => code,

@@ -22,20 +22,22 @@ mod reader;
 mod sessions;
 mod slot;
 
-pub use coordinator::ShareStates;
+pub use coordinator::ShareCoordinator;
 pub use offsets::ShareOffsets;
 pub use persister::Persister;
-pub use reader::Room;
-pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ShareConnection, Shares, Turn};
+pub use reader::ResponseSpace;
+pub use sessions::{
+    CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionRequest, ShareConnection, SharePartitionManager,
+};
 pub use slot::{Receipt, ShareSlot};
 
 use crate::core::Core;
 
-/// The error message for clients unless [`is_switched_on`].
-pub const SWITCHED_OFF: &str =
+/// The error message for clients unless [`is_enabled`].
+pub const DISABLED_MESSAGE: &str =
     "share groups are disabled; enable them with `klamm cluster set-feature share.version=2 --execute`";
 
 #[must_use]
-pub fn is_switched_on(core: &Core) -> bool {
+pub fn is_enabled(core: &Core) -> bool {
     core.image().feature("share.version") > 0
 }

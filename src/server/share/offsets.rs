@@ -19,8 +19,8 @@ pub struct ShareOffsets {
 }
 
 impl ShareOffsets {
-    /// Queries the share coordinators, waiting up to `patience`.
-    pub async fn read(persister: &Arc<Persister>, keys: HashSet<ShareKey>, patience: Duration) -> Self {
+    /// Queries the share coordinators, waiting up to `timeout`.
+    pub async fn read(persister: &Arc<Persister>, keys: HashSet<ShareKey>, timeout: Duration) -> Self {
         let mut summaries = HashMap::new();
         let mut asked = JoinSet::new();
         for key in keys {
@@ -35,7 +35,7 @@ impl ShareOffsets {
         tokio::select! {
             biased;
             () = gathering => {}
-            () = persister.core.clock.wait(patience) => {}
+            () = persister.core.clock.wait(timeout) => {}
         }
         Self { summaries, lags: HashMap::new() }
     }

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use klamm_coordinator::share::state::{Answer, Place, Refusal, Request, Shard, State, StateApi};
+use klamm_coordinator::share::state::{
+    Request, Response, Shard, State, StateApi, StateError, TopicIdPartition,
+};
 use klamm_coordinator::share::{Progress, ShareKey, Summary};
 use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
@@ -20,10 +22,10 @@ use klamm_protocol::messages::read_share_group_state_request::ReadShareGroupStat
 use klamm_protocol::messages::read_share_group_state_summary_request::ReadShareGroupStateSummaryRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 
-use super::coordinator::ShareStates;
+use super::coordinator::ShareCoordinator;
 use crate::coordinators::{Shard as _, coordinator_of};
 use crate::core::Core;
-use crate::inter_broker::channel::{BrokerLanes, Gathered};
+use crate::inter_broker::channel::{Batched, BrokerChannels};
 
 /// A request times out after this many times `share.coordinator.write.timeout.ms`. By default that is longer than the
 /// session of an unresponsive broker.
@@ -33,30 +35,30 @@ const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 pub struct Persister {
     pub(super) core: Arc<Core>,
-    local: Arc<ShareStates>,
+    local: Arc<ShareCoordinator>,
     /// The highest [`State::sequence`] issued or seen.
     sequence: AtomicI64,
     /// Lets only one of many concurrent requests create the topic.
-    making_topic: tokio::sync::Mutex<()>,
-    initializations: Lanes<InitializeShareGroupStateRequest>,
-    reads: Lanes<ReadShareGroupStateRequest>,
-    writes: Lanes<WriteShareGroupStateRequest>,
-    deletions: Lanes<DeleteShareGroupStateRequest>,
-    summaries: Lanes<ReadShareGroupStateSummaryRequest>,
+    creating_topic: tokio::sync::Mutex<()>,
+    initializations: Channels<InitializeShareGroupStateRequest>,
+    reads: Channels<ReadShareGroupStateRequest>,
+    writes: Channels<WriteShareGroupStateRequest>,
+    deletions: Channels<DeleteShareGroupStateRequest>,
+    summaries: Channels<ReadShareGroupStateSummaryRequest>,
 }
 
 impl Persister {
-    pub fn new(local: &Arc<ShareStates>) -> Arc<Self> {
+    pub fn new(local: &Arc<ShareCoordinator>) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(&local.core),
             local: Arc::clone(local),
             sequence: AtomicI64::default(),
-            making_topic: tokio::sync::Mutex::default(),
-            initializations: Lanes::default(),
-            reads: Lanes::default(),
-            writes: Lanes::default(),
-            deletions: Lanes::default(),
-            summaries: Lanes::default(),
+            creating_topic: tokio::sync::Mutex::default(),
+            initializations: Channels::default(),
+            reads: Channels::default(),
+            writes: Channels::default(),
+            deletions: Channels::default(),
+            summaries: Channels::default(),
         })
     }
 
@@ -114,7 +116,7 @@ impl Persister {
 
     async fn ask<A: StateApi>(
         &self,
-        lanes: &Lanes<A>,
+        channels: &Channels<A>,
         key: &ShareKey,
         state: State,
     ) -> Result<State, ErrorCode> {
@@ -122,8 +124,8 @@ impl Persister {
         let asking = async {
             let mut pause = PAUSE_MIN;
             loop {
-                match self.ask_once(lanes, request.clone()).await {
-                    Err(code) if self.may_pass(key, code) => {
+                match self.ask_once(channels, request.clone()).await {
+                    Err(code) if self.is_retriable(key, code) => {
                         self.core.clock.wait_until(self.core.clock.elapsed() + pause).await;
                     }
                     // The state was deleted with its topic.
@@ -135,7 +137,7 @@ impl Persister {
                 pause = PAUSE_MAX.min(pause * 2);
             }
         };
-        let patience = async {
+        let timeout = async {
             let timeout_ms = u64::try_from(Shard::commit_timeout_ms(&self.core.config())).unwrap_or(0);
             self.core
                 .clock
@@ -146,12 +148,12 @@ impl Persister {
             // An immediate response then creates no timer.
             biased;
             outcome = asking => outcome,
-            () = patience => Err(ErrorCode::CoordinatorNotAvailable),
+            () = timeout => Err(ErrorCode::CoordinatorNotAvailable),
             () = self.core.stopping() => Err(ErrorCode::CoordinatorNotAvailable),
         }
     }
 
-    fn may_pass(&self, key: &ShareKey, code: ErrorCode) -> bool {
+    fn is_retriable(&self, key: &ShareKey, code: ErrorCode) -> bool {
         match code {
             ErrorCode::CoordinatorNotAvailable
             | ErrorCode::CoordinatorLoadInProgress
@@ -163,17 +165,21 @@ impl Persister {
         }
     }
 
-    async fn ask_once<A: StateApi>(&self, lanes: &Lanes<A>, request: Request) -> Result<State, ErrorCode> {
+    async fn ask_once<A: StateApi>(
+        &self,
+        channels: &Channels<A>,
+        request: Request,
+    ) -> Result<State, ErrorCode> {
         let mut image = self.core.image();
         if image.topic(Shard::TOPIC).is_none() {
-            let _alone = self.making_topic.lock().await;
-            Box::pin(self.local.make_topic()).await;
+            let _alone = self.creating_topic.lock().await;
+            Box::pin(self.local.ensure_topic()).await;
             image = self.core.image();
         }
         let id = request.key.to_string();
         let broker = coordinator_of(&image, Shard::TOPIC, &id).ok_or(ErrorCode::CoordinatorNotAvailable)?;
         if broker.id == self.core.id.0 {
-            return self.local.ask_as_broker(&id, request).outcome().await?.map_err(Refusal::code);
+            return self.local.submit_as_broker(&id, request).outcome().await?.map_err(StateError::code);
         }
         let mut changes = self.core.controller.changes();
         let has_moved = |image: &Arc<Image>| {
@@ -181,24 +187,24 @@ impl Persister {
         };
         tokio::select! {
             biased;
-            answer = lanes.ask(&self.core, broker, Question(request, PhantomData)) => answer?.map_err(Refusal::code),
+            answer = channels.ask(&self.core, broker, StateCall(request, PhantomData)) => answer?.map_err(StateError::code),
             Ok(_) = changes.wait_for(has_moved) => Err(ErrorCode::NotCoordinator),
         }
     }
 }
 
-type Lanes<A> = BrokerLanes<Question<A>>;
+type Channels<A> = BrokerChannels<StateCall<A>>;
 
-struct Question<A>(Request, PhantomData<fn() -> A>);
+struct StateCall<A>(Request, PhantomData<fn() -> A>);
 
-impl<A: StateApi> Gathered for Question<A> {
-    type Key = Place;
-    type Answer = Answer;
+impl<A: StateApi> Batched for StateCall<A> {
+    type Key = TopicIdPartition;
+    type Response = Response;
     type Request = A;
     const PURPOSE: &'static str = "share-persister";
     const VERSION_MIN: i16 = 0;
 
-    fn key(&self) -> Place {
+    fn key(&self) -> TopicIdPartition {
         (self.0.key.topic_id, self.0.key.partition)
     }
 
@@ -206,12 +212,15 @@ impl<A: StateApi> Gathered for Question<A> {
         Some(Arc::clone(&self.0.key.group))
     }
 
-    fn request(gathered: Vec<Self>) -> A {
-        let group = gathered.first().and_then(Self::group).unwrap_or_default();
-        A::asking(&group, gathered.into_iter().map(|question| (question.key(), question.0.state)).collect())
+    fn request(items: Vec<Self>) -> A {
+        let group = items.first().and_then(Self::group).unwrap_or_default();
+        A::build_request(
+            &group,
+            items.into_iter().map(|question| (question.key(), question.0.state)).collect(),
+        )
     }
 
-    fn answers(response: A::Response) -> Result<HashMap<Place, Answer>, ErrorCode> {
-        Ok(A::answered(&response).into_iter().collect())
+    fn answers(response: A::Response) -> Result<HashMap<TopicIdPartition, Response>, ErrorCode> {
+        Ok(A::response_entries(&response).into_iter().collect())
     }
 }

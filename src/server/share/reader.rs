@@ -8,10 +8,12 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use klamm_coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
+use klamm_coordinator::share::{Acquired, DelayedRecord, LogBatch, ShareLog};
 use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::ErrorCode;
-use klamm_record::{BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, InflateLimits, RecordRef, Scratch};
+use klamm_record::{
+    BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch,
+};
 use klamm_replication::PartitionError;
 use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
@@ -27,13 +29,13 @@ const HEADERS_AT_ONCE: usize = 32;
 
 /// The space left for records in a response.
 #[derive(Clone, Copy, Debug)]
-pub struct Room {
+pub struct ResponseSpace {
     pub bytes: usize,
     /// The response has no records yet, so it accepts one batch of any size.
     pub is_empty: bool,
 }
 
-impl Room {
+impl ResponseSpace {
     /// For a reader that builds no response.
     pub(super) const NONE: Self = Self { bytes: 0, is_empty: false };
 
@@ -46,7 +48,7 @@ impl Room {
 pub(super) struct Reader<'a> {
     slot: &'a ShareSlot,
     reads_committed: bool,
-    room: Room,
+    room: ResponseSpace,
     start_offset: i64,
     /// The high watermark or last stable offset.
     end_offset: i64,
@@ -76,7 +78,11 @@ struct Stretch {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(slot: &'a ShareSlot, reads_committed: bool, room: Room) -> Result<Self, Failure> {
+    pub(super) fn new(
+        slot: &'a ShareSlot,
+        reads_committed: bool,
+        room: ResponseSpace,
+    ) -> Result<Self, Failure> {
         let (start_offset, end_offset) = slot.with_log(|log| {
             let end = if reads_committed { log.last_stable_offset() } else { log.high_watermark() };
             Ok((log.log_start_offset().0, end.0))
@@ -124,7 +130,7 @@ impl<'a> Reader<'a> {
         let mut show = || {
             let batch = BatchRef::first(&bytes)?;
             batch.check_crc()?;
-            let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+            let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
             while let Some(record) = records.next() {
                 look(&record?);
             }
@@ -210,12 +216,12 @@ impl ShareLog for Reader<'_> {
         Some(self.found.entry(found.batch.last).or_insert(found).batch)
     }
 
-    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<DelayedRecord>> {
         let mut times = Vec::new();
         // An unparsable header was written before the topic enabled delays.
         let read = self.read_records(batch, (batch.first, batch.last), &mut |record| {
             if let Ok(Some(not_before_ms)) = record.not_before_ms() {
-                times.push(Timed { not_before_ms, offset: record.offset.0 });
+                times.push(DelayedRecord { not_before_ms, offset: record.offset.0 });
             }
         });
         match read {
@@ -258,8 +264,8 @@ impl Stretch {
         self.rest = self.rest.part(size, usize::MAX);
         self.front = self.front.slice(size.min(self.front.len())..);
         (self.next_offset, self.size_before) = (last + 1, size);
-        let is_void = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
-        Ok(Some(Found { batch: LogBatch { first, last, size, is_void }, header, region }))
+        let is_skipped = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
+        Ok(Some(Found { batch: LogBatch { first, last, size, is_skipped }, header, region }))
     }
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use klamm_config::DeliverySettings;
 use klamm_coordinator::share::{InFlight, ShareKey};
-use klamm_metadata::rights::AllowedGroup;
+use klamm_metadata::authorization::AuthorizedGroup;
 use klamm_metadata::{ConfigResource, ConfigResourceType};
 use klamm_protocol::ErrorCode;
 use klamm_replication::Partition;
@@ -24,7 +24,7 @@ use super::persister::Persister;
 use super::slot::ShareSlot;
 use crate::core::Core;
 use crate::core::error_map::Failure;
-use crate::inter_broker::internal_producer::OwnProducer;
+use crate::inter_broker::internal_producer::InternalProducer;
 
 /// The epoch of the request that opens a session.
 pub const OPENING_EPOCH: i32 = 0;
@@ -33,20 +33,20 @@ pub const CLOSING_EPOCH: i32 = -1;
 /// More partitions than a broker leads.
 const PARTITIONS_MAX: usize = 200_000;
 /// How long the final response of a session waits for the release of its records to be persisted.
-const CLOSING_PATIENCE: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The first `share.version` with dead letters.
 const DEAD_LETTERS_FROM: i16 = 2;
 
 /// Topic id and partition index.
 pub type PartitionId = (Uuid, i32);
 
-pub struct Shares {
+pub struct SharePartitionManager {
     pub core: Arc<Core>,
     pub persister: Arc<Persister>,
     groups: Mutex<HashMap<Arc<str>, Group>>,
     excerpts: Arc<Excerpts>,
     /// Writes dead letters.
-    pub(super) producer: OwnProducer,
+    pub(super) producer: InternalProducer,
 }
 
 #[derive(Default)]
@@ -66,10 +66,10 @@ struct ShareSession {
 
 /// Held by a connection that has opened share sessions. Dropping it closes them.
 #[derive(Debug)]
-pub struct ShareConnection(Weak<Shares>);
+pub struct ShareConnection(Weak<SharePartitionManager>);
 
 /// One request of a session.
-pub struct Turn {
+pub struct SessionRequest {
     pub group: Arc<str>,
     pub member: Arc<str>,
     pub settings: DeliverySettings,
@@ -80,27 +80,27 @@ pub struct Turn {
     turns: watch::Receiver<()>,
 }
 
-impl Turn {
+impl SessionRequest {
     /// Whether the session has ended, or has a newer request.
     pub fn is_over(&self) -> bool {
         self.turns.has_changed().unwrap_or(true)
     }
 
-    /// Resolves when [`Turn::is_over`] becomes true.
+    /// Resolves when [`SessionRequest::is_over`] becomes true.
     pub async fn over(&self) {
         // An error means that the session has ended.
         let _ = self.turns.clone().changed().await;
     }
 }
 
-impl Shares {
+impl SharePartitionManager {
     pub fn new(core: &Arc<Core>, persister: Arc<Persister>) -> Arc<Self> {
         Arc::new(Self {
             core: Arc::clone(core),
             persister,
             groups: Mutex::default(),
             excerpts: Arc::default(),
-            producer: OwnProducer::default(),
+            producer: InternalProducer::default(),
         })
     }
 
@@ -117,7 +117,7 @@ impl Shares {
     /// `group.share.max.share.sessions`.
     pub fn open(
         self: &Arc<Self>,
-        (group, member): (AllowedGroup<'_>, &str),
+        (group, member): (AuthorizedGroup<'_>, &str),
         connection: &mut Option<Arc<ShareConnection>>,
     ) -> Result<(), Failure> {
         let mut groups = self.groups.lock();
@@ -141,7 +141,11 @@ impl Shares {
     }
 
     /// Begins the next request of a session, after checking its epoch.
-    pub fn turn(&self, (group, member): (AllowedGroup<'_>, &str), epoch: i32) -> Result<Turn, Failure> {
+    pub fn turn(
+        &self,
+        (group, member): (AuthorizedGroup<'_>, &str),
+        epoch: i32,
+    ) -> Result<SessionRequest, Failure> {
         let settings = self.delivery_settings(group.name());
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
@@ -151,7 +155,7 @@ impl Shares {
         }
         session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
         session.turns.send_replace(());
-        Ok(Turn {
+        Ok(SessionRequest {
             group: group.name().into(),
             member: member.into(),
             settings,
@@ -164,7 +168,7 @@ impl Shares {
     /// Adds and removes partitions for a fetch, and returns all partitions of the session, sorted.
     pub fn update(
         &self,
-        turn: &Turn,
+        turn: &SessionRequest,
         added: &[PartitionId],
         forgotten: &[PartitionId],
     ) -> Result<Vec<PartitionId>, Failure> {
@@ -183,13 +187,15 @@ impl Shares {
             partitions.remove(id);
         }
         let all = partitions.iter().copied().collect();
-        new.iter().filter_map(|id| groups.get(&turn.group)?.slots.get(id)).for_each(|slot| slot.doubt());
+        new.iter()
+            .filter_map(|id| groups.get(&turn.group)?.slots.get(id))
+            .for_each(|slot| slot.require_confirmation());
         Ok(all)
     }
 
     /// Closes a session immediately. The future resolves when the resulting changes are persisted, or after a short
     /// timeout.
-    pub fn close(&self, turn: &Turn) -> impl Future<Output = ()> + Send + use<> {
+    pub fn close(&self, turn: &SessionRequest) -> impl Future<Output = ()> + Send + use<> {
         let mut groups = self.groups.lock();
         let mut slots = Vec::new();
         if let Some(group) = groups.get_mut(&turn.group) {
@@ -201,7 +207,7 @@ impl Shares {
         async move {
             tokio::select! {
                 () = async { for slot in slots { slot.settled().await; } } => {}
-                () = clock.wait(CLOSING_PATIENCE) => {}
+                () = clock.wait(CLOSE_TIMEOUT) => {}
             }
         }
     }
@@ -210,14 +216,14 @@ impl Shares {
     /// leader or the session has ended.
     pub fn slot(
         self: &Arc<Self>,
-        turn: &Turn,
+        turn: &SessionRequest,
         partition: &Arc<Partition>,
     ) -> Result<Arc<ShareSlot>, ErrorCode> {
         let (topic_id, index) = (partition.topic_id(), partition.id().partition);
         let mut groups = self.groups.lock();
         let group = groups.get_mut(&turn.group).filter(|group| !group.sessions.is_empty());
         let slots = &mut group.ok_or(ErrorCode::NotLeaderOrFollower)?.slots;
-        if let Some(slot) = slots.get(&(topic_id, index)).filter(|slot| slot.is_in_office()) {
+        if let Some(slot) = slots.get(&(topic_id, index)).filter(|slot| slot.is_leader_in_epoch()) {
             return Ok(Arc::clone(slot));
         }
         let epoch = partition.leader_epoch();
@@ -238,7 +244,7 @@ impl Shares {
     pub fn follow(&self) {
         let groups = self.groups.lock();
         let slots = groups.values().flat_map(|group| group.slots.values());
-        slots.filter(|slot| !slot.is_in_office()).for_each(|slot| slot.work.notify_one());
+        slots.filter(|slot| !slot.is_leader_in_epoch()).for_each(|slot| slot.work.notify_one());
     }
 
     /// The in-flight records of the group's share partitions on this broker.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::DeliverySettings;
-use klamm_coordinator::share::{Acknowledgement, Acquisition, ShareKey, SharePartition, Terms, Wanted};
+use klamm_coordinator::share::{
+    Acknowledgement, AcquireRequest, Acquisition, ShareContext, ShareKey, SharePartition,
+};
 use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::ErrorCode;
 use klamm_replication::waiters::Waiters;
@@ -15,8 +17,8 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 
 use super::excerpts::Excerpts;
-use super::reader::{Reader, Room};
-use super::sessions::Turn;
+use super::reader::{Reader, ResponseSpace};
+use super::sessions::SessionRequest;
 use crate::coordinators::now_of;
 use crate::core::Core;
 use crate::core::error_map::Failure;
@@ -28,7 +30,7 @@ pub struct ShareSlot {
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
-    held: Mutex<Held>,
+    held: Mutex<SlotState>,
     /// Wakes the share partition's task.
     pub(super) work: Notify,
     /// Woken after every change except an acquisition.
@@ -36,7 +38,7 @@ pub struct ShareSlot {
 }
 
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct SlotState {
     /// `None` while loading and after the share partition has stopped.
     pub share: Option<SharePartition>,
     /// Why the share partition has stopped.
@@ -89,9 +91,9 @@ impl ShareSlot {
     /// Acquires records for the member, and returns their batches.
     pub fn acquire(
         &self,
-        turn: &Turn,
-        wanted: Wanted<'_>,
-        room: Room,
+        turn: &SessionRequest,
+        wanted: AcquireRequest<'_>,
+        room: ResponseSpace,
     ) -> Result<(Acquisition, Region), Failure> {
         let mut guard = self.lock();
         let held = &mut *guard;
@@ -117,28 +119,32 @@ impl ShareSlot {
     }
 
     /// The lock is held for long only while a backlog is read from disk. Another thread then takes over the runtime.
-    pub(super) fn lock(&self) -> MutexGuard<'_, Held> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, SlotState> {
         self.held
             .try_lock_for(Duration::from_micros(200))
             .unwrap_or_else(|| wait_for_disk(|| self.held.lock()))
     }
 
     /// An estimate of the bytes available to acquire.
-    pub fn bytes_ahead(&self, turn: &Turn, bytes_max: usize) -> usize {
+    pub fn bytes_ahead(&self, turn: &SessionRequest, bytes_max: usize) -> usize {
         let Some(next) = self.lock().share.as_ref().map(SharePartition::next_offset) else { return 0 };
-        let reader = Reader::new(self, turn.settings.reads_committed, Room::NONE);
+        let reader = Reader::new(self, turn.settings.reads_committed, ResponseSpace::NONE);
         reader.and_then(|reader| reader.bytes_from(next, bytes_max)).unwrap_or(usize::MAX)
     }
 
     /// Applies a member's acknowledgements.
-    pub fn acknowledge(&self, turn: &Turn, said: &[Acknowledgement]) -> Result<Receipt, Failure> {
+    pub fn acknowledge(
+        &self,
+        turn: &SessionRequest,
+        acknowledgements: &[Acknowledgement],
+    ) -> Result<Receipt, Failure> {
         let mut held = self.lock();
         held.end.clone().map_or(Ok(()), Err)?;
         let lost = || {
             Failure::new(ErrorCode::InvalidRecordState, "the acquisition locks were lost in a leader change")
         };
         let share = held.share.as_mut().ok_or_else(lost)?;
-        let outcome = share.acknowledge(&turn.member, said, self.terms(&turn.settings));
+        let outcome = share.acknowledge(&turn.member, acknowledgements, self.terms(&turn.settings));
         outcome.map_err(|error| Failure::new(error.code(), error.to_string()))?;
         if share.is_written() {
             return Ok(Receipt::default());
@@ -152,7 +158,7 @@ impl ShareSlot {
 
     /// Stops acquisitions until the share coordinator has confirmed the state. Called for a new member, because the
     /// group's offsets may have been altered while it was empty.
-    pub(super) fn doubt(&self) {
+    pub(super) fn require_confirmation(&self) {
         let held = &mut *self.lock();
         if let Some(share) = &mut held.share {
             share.want_write();
@@ -200,12 +206,12 @@ impl ShareSlot {
     }
 
     /// Whether this broker still leads the partition in the slot's epoch.
-    pub(super) fn is_in_office(&self) -> bool {
+    pub(super) fn is_leader_in_epoch(&self) -> bool {
         self.partition.leader_epoch() == self.epoch && self.partition.check_online().is_ok()
     }
 
-    pub(super) fn terms<'a>(&self, settings: &'a DeliverySettings) -> Terms<'a> {
-        Terms { now: now_of(&self.core), settings, delays: self.partition.config().delays_delivery }
+    pub(super) fn terms<'a>(&self, settings: &'a DeliverySettings) -> ShareContext<'a> {
+        ShareContext { now: now_of(&self.core), settings, delays: self.partition.config().delays_delivery }
     }
 
     pub(super) fn with_log<T>(
@@ -214,7 +220,7 @@ impl ShareSlot {
     ) -> Result<T, Failure> {
         let outcome = self.partition.with_log(self.epoch.0, |log| {
             let outcome = ask(log);
-            log.spare_files();
+            log.limit_open_files();
             outcome
         });
         outcome.map_err(|error| match error {

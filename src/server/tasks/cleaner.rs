@@ -11,7 +11,7 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{
-    CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
+    CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
 };
 use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
 use klamm_types::{Uuid, duration_of_ms, random};
@@ -42,7 +42,7 @@ struct Job {
 enum Pause {
     /// The throttle requires a pause.
     Rest(Duration),
-    Done(Cleaned),
+    Done(CleanerStats),
     Failed(CleanError),
 }
 
@@ -95,7 +95,7 @@ pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
             continue;
         }
         // Shutdown would abort a round that `run` has started.
-        while partition.look(Log::is_being_cleaned) {
+        while partition.peek_log(Log::is_being_cleaned) {
             core.clock.wait(LOOK).await;
         }
     }
@@ -208,13 +208,13 @@ impl Cleaner {
             match job.cleaning.work() {
                 Ok(Progress::Worked(bytes)) => {
                     let rate = self.core.config().cleaner.io_max_bytes_per_second;
-                    let rest = self.throttle.lock().rest(bytes, rate, self.core.clock.elapsed());
+                    let rest = self.throttle.lock().delay_for(bytes, rate, self.core.clock.elapsed());
                     if !rest.is_zero() {
                         return Pause::Rest(rest);
                     }
                 }
                 Ok(Progress::NeedsLog) => {
-                    match job.partition.with_log_alone(|log| job.cleaning.settle(log)) {
+                    match job.partition.with_log_exclusive(|log| job.cleaning.work_locked(log)) {
                         Ok(None) => {}
                         Ok(Some(cleaned)) => return Pause::Done(cleaned),
                         Err(error) => return Pause::Failed(error),
@@ -226,7 +226,7 @@ impl Cleaner {
     }
 
     /// Checkpoints the cleaner offset, and applies the retention that waited for the round.
-    fn finish(&self, partition: &Partition, cleaned: &Cleaned) {
+    fn finish(&self, partition: &Partition, cleaned: &CleanerStats) {
         info!(
             partition = %partition.id(),
             from = %cleaned.first_dirty_offset,
@@ -243,7 +243,7 @@ impl Cleaner {
         if cleaned.records_keyless > 0 {
             warn!(partition = %partition.id(), records = cleaned.records_keyless, "records without a key were dropped");
         }
-        self.core.partitions.with_points(None, |points| {
+        self.core.partitions.with_checkpoints(None, |points| {
             self.core.directories.write_checkpoint(Checkpoint::Cleaner, &points);
         });
         let now_ms = self.core.clock.now_ms();
@@ -254,14 +254,14 @@ impl Cleaner {
 
     fn give_up(&self, job: &mut Job, why: &CleanError) {
         let partition = &job.partition;
-        partition.with_log_alone(|log| job.cleaning.abandon(log));
+        partition.with_log_exclusive(|log| job.cleaning.abandon(log));
         match why {
             CleanError::Aborted => debug!(partition = %partition.id(), "cleaning aborted"),
-            CleanError::Storage(StorageError::Offline(_)) => self.core.failures.look(),
+            CleanError::Storage(StorageError::Offline(_)) => self.core.failures.check(),
             why => {
                 warn!(partition = %partition.id(), "cannot clean the log; it is marked uncleanable until the next restart: {why}");
                 self.uncleanable.lock().insert((partition.topic_id(), partition.id().partition));
-                self.core.failures.look();
+                self.core.failures.check();
             }
         }
     }

@@ -4,21 +4,21 @@ use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
 use klamm_net::outgoing::{Address, ConnectionOptions};
-use klamm_replication::{Partition, PartitionError, Sources};
+use klamm_replication::{FetcherContext, Partition, PartitionError};
 use klamm_types::{BrokerId, Clock};
 
 use crate::core::Core;
 use crate::inter_broker::channel::inter_broker_address;
 
-pub struct NodeSources(pub Arc<Core>);
+pub struct BrokerFetcherContext(pub Arc<Core>);
 
-impl Sources for NodeSources {
+impl FetcherContext for BrokerFetcherContext {
     fn address(&self, broker: BrokerId) -> Option<Address> {
         let image = self.0.image();
         inter_broker_address(&self.0.config(), image.broker(broker.0)?)
     }
 
-    fn calls(&self) -> ConnectionOptions {
+    fn connection_options(&self) -> ConnectionOptions {
         self.0.inter_broker_options.clone()
     }
 

@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::thread;
 
-use klamm_replication::{Partition, Surroundings};
+use klamm_replication::{Partition, ReplicaContext};
 use klamm_storage::StorageError;
 use parking_lot::Mutex;
 use tracing::error;
@@ -20,31 +20,31 @@ const THREADS: usize = 2;
 const THREADS_MAX: usize = 16;
 
 pub struct Flusher {
-    crew: Arc<Crew>,
+    pool: Arc<Pool>,
 }
 
-struct Crew {
-    surroundings: Arc<Surroundings>,
+struct Pool {
+    surroundings: Arc<ReplicaContext>,
     on_failure: Arc<OnFailure>,
     threads: Mutex<Vec<thread::JoinHandle<()>>>,
 }
 
 impl Flusher {
     /// Starts serving the flush queue of `surroundings`.
-    pub fn start(surroundings: &Arc<Surroundings>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
+    pub fn start(surroundings: &Arc<ReplicaContext>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
         let (surroundings, on_failure) = (Arc::clone(surroundings), Arc::clone(on_failure));
-        let flusher = Self { crew: Arc::new(Crew { surroundings, on_failure, threads: Mutex::default() }) };
+        let flusher = Self { pool: Arc::new(Pool { surroundings, on_failure, threads: Mutex::default() }) };
         for _ in 0..THREADS {
-            flusher.crew.grow()?;
+            flusher.pool.grow()?;
         }
         Ok(flusher)
     }
 
     /// Flushes what is queued and joins the threads.
     pub fn close(&self) {
-        self.crew.surroundings.flushes().close();
+        self.pool.surroundings.flushes().close();
         // A thread may spawn another while one is being joined.
-        while let Some(thread) = self.crew.take_thread() {
+        while let Some(thread) = self.pool.take_thread() {
             if thread.join().is_err() {
                 error!("a log flusher thread panicked");
             }
@@ -54,18 +54,18 @@ impl Flusher {
 
 impl Drop for Flusher {
     fn drop(&mut self) {
-        self.crew.surroundings.flushes().close();
+        self.pool.surroundings.flushes().close();
     }
 }
 
-impl Crew {
+impl Pool {
     /// Adds a thread, up to the maximum.
     fn grow(self: &Arc<Self>) -> io::Result<()> {
         let mut threads = self.threads.lock();
         if threads.len() < THREADS_MAX {
-            let crew = Arc::clone(self);
+            let pool = Arc::clone(self);
             let builder = thread::Builder::new().name("flush".to_owned()).stack_size(256 << 10);
-            threads.push(builder.spawn(move || crew.work())?);
+            threads.push(builder.spawn(move || pool.work())?);
         }
         Ok(())
     }

@@ -13,9 +13,9 @@ use tracing::{error, info};
 use crate::core::Core;
 
 /// How often `flush.ms` is checked if a topic sets it. Kafka's flush scheduler does not run by default.
-const FLUSH_LOOK: Duration = Duration::from_millis(500);
+const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the metadata log's retention and time-based snapshots are checked, as in Kafka.
-const METADATA_LOOK: Duration = Duration::from_secs(60);
+const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest sleep, so that a clock jump is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
@@ -46,7 +46,7 @@ const JOBS: [Job; 9] = [
 
 /// Runs until the broker begins to stop. Finishes the current jobs, so none is writing when this returns.
 pub async fn run(core: Arc<Core>) {
-    let first = duration_of_ms(core.config().log_initial_task_delay_ms);
+    let first = duration_of_ms(core.config().log_tasks.initial_delay_ms);
     let mut due = JOBS.map(|job| core.clock.elapsed() + first.min(interval(&core, job)));
     loop {
         let next = due.iter().min().copied().unwrap_or_default();
@@ -71,13 +71,13 @@ pub async fn run(core: Arc<Core>) {
             }
         }
         if ready.is_empty() {
-            core.failures.look_again();
+            core.failures.check_if_changed();
             continue;
         }
         let worker = Arc::clone(&core);
         let done = spawn_blocking(move || {
             ready.into_iter().for_each(|job| work(&worker, job));
-            worker.failures.look_again();
+            worker.failures.check_if_changed();
         });
         if let Err(error) = done.await {
             error!("housekeeping failed: {error}");
@@ -87,7 +87,7 @@ pub async fn run(core: Arc<Core>) {
 
 /// An idle broker wakes no other thread and touches none of its logs.
 fn has_work(core: &Core, job: Job) -> bool {
-    let is_touched = |checkpoint| core.partitions.surroundings().is_touched(checkpoint);
+    let is_touched = |checkpoint| core.partitions.context().is_touched(checkpoint);
     match job {
         Job::Flush => core.partitions.flushes_by_time(),
         Job::RecoveryPoints => is_touched(Checkpoint::RecoveryPoint),
@@ -102,15 +102,15 @@ fn has_work(core: &Core, job: Job) -> bool {
 fn interval(core: &Core, job: Job) -> Duration {
     let config = core.config();
     let ms = match job {
-        Job::Retention => config.log_retention_check_interval_ms,
+        Job::Retention => config.log_tasks.retention_check_ms,
         Job::Flush if !core.partitions.flushes_by_time() => return LONGEST_WAIT,
-        Job::Flush => return duration_of_ms(config.log_flush_scheduler_interval_ms).min(FLUSH_LOOK),
-        Job::RecoveryPoints => config.log_flush_offset_checkpoint_interval_ms,
-        Job::LogStartOffsets | Job::CleanerPoints => config.log_flush_start_offset_checkpoint_interval_ms,
-        Job::HighWatermarks => config.replica_high_watermark_checkpoint_interval_ms,
-        Job::ProducerExpiry => config.producer_id_expiration_check_interval_ms,
+        Job::Flush => return duration_of_ms(config.log_tasks.flush_check_ms).min(FLUSH_CHECK_INTERVAL),
+        Job::RecoveryPoints => config.log_tasks.recovery_point_checkpoint_ms,
+        Job::LogStartOffsets | Job::CleanerPoints => config.log_tasks.start_offset_checkpoint_ms,
+        Job::HighWatermarks => config.log_tasks.high_watermark_checkpoint_ms,
+        Job::ProducerExpiry => config.log_tasks.producer_id_expiration_check_ms,
         Job::Deletions => return deletions_due(core),
-        Job::Metadata => return METADATA_LOOK,
+        Job::Metadata => return METADATA_CHECK_INTERVAL,
     };
     duration_of_ms(ms)
 }
@@ -123,7 +123,7 @@ fn deletions_due(core: &Core) -> Duration {
 }
 
 fn next_deletion_ms(core: &Core) -> Option<i64> {
-    core.directories.all().iter().filter_map(|directory| directory.home().deletions.next_due_ms()).min()
+    core.directories.all().iter().filter_map(|directory| directory.context().deletions.next_due_ms()).min()
 }
 
 fn work(core: &Core, job: Job) {
@@ -139,7 +139,7 @@ fn work(core: &Core, job: Job) {
         Job::HighWatermarks => checkpoint(core, Checkpoint::HighWatermark),
         Job::ProducerExpiry => {
             for partition in core.partitions.all() {
-                partition.with_log_anyway(|log| log.expire_producers(now_ms));
+                partition.with_log_unchecked(|log| log.expire_producers(now_ms));
             }
         }
         Job::Deletions => {
@@ -184,7 +184,7 @@ pub fn free_space(core: &Core, retention: bool) {
 fn retain_all(core: &Core, now_ms: i64) {
     let mut due = Vec::new();
     for partition in core.partitions.all() {
-        match partition.with_log(-1, |log| Ok(log.retire(now_ms)?)) {
+        match partition.with_log(-1, |log| Ok(log.expire_segments(now_ms)?)) {
             Ok(true) => due.push(partition),
             Ok(false) => {}
             Err(error) => core.note_failure(&partition, &error),
@@ -197,11 +197,11 @@ fn delete_all_retired(core: &Core, due: &[Arc<Partition>], now_ms: i64) {
     if !due.is_empty() {
         checkpoint(core, Checkpoint::LogStartOffset);
     }
-    due.iter().for_each(|partition| delete_retired(core, partition, now_ms));
+    due.iter().for_each(|partition| delete_expired_segments(core, partition, now_ms));
 }
 
-fn delete_retired(core: &Core, partition: &Partition, now_ms: i64) {
-    match partition.with_log(-1, |log| Ok(log.delete_retired(now_ms)?)) {
+fn delete_expired_segments(core: &Core, partition: &Partition, now_ms: i64) {
+    match partition.with_log(-1, |log| Ok(log.delete_expired_segments(now_ms)?)) {
         Ok(deleted) if deleted.segments > 0 => {
             info!(partition = %partition.id(), segments = deleted.segments, "deleted by retention");
         }
@@ -217,7 +217,7 @@ fn flush_if_due(partition: &Partition, now_ms: i64) {
 }
 
 fn checkpoint(core: &Core, kind: Checkpoint) {
-    if core.partitions.surroundings().take_touched(kind) {
-        core.partitions.with_points(None, |points| core.directories.write_checkpoint(kind, &points));
+    if core.partitions.context().take_touched(kind) {
+        core.partitions.with_checkpoints(None, |points| core.directories.write_checkpoint(kind, &points));
     }
 }

@@ -14,7 +14,7 @@ use klamm_protocol::messages::alter_partition_request::{
 };
 use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
 use klamm_replication::replicas::AlterPartitions;
-use klamm_replication::{After, Granted, Partition, Proposal};
+use klamm_replication::{AlterPartitionOutcome, CommittedIsr, IsrProposal, Partition};
 use klamm_types::{LeaderEpoch, Uuid};
 use tracing::{debug, info};
 
@@ -24,7 +24,7 @@ use crate::core::Core;
 /// The backoff after a failed request, as in Kafka.
 const RETRY: Duration = Duration::from_millis(50);
 /// The longest interval between checks for lagging followers.
-const LONGEST_LOOK_MS: i64 = 15_000;
+const CHECK_INTERVAL_MS_MAX: i64 = 15_000;
 
 /// The partitions with a proposed ISR change.
 pub struct IsrQueue {
@@ -33,9 +33,9 @@ pub struct IsrQueue {
 }
 
 /// Sends AlterPartition to the active controller.
-pub struct AskController(pub Controller);
+pub struct AlterPartitionSender(pub Controller);
 
-impl AlterPartitions for AskController {
+impl AlterPartitions for AlterPartitionSender {
     fn alter_partition(
         &self,
         request: AlterPartitionRequest,
@@ -65,8 +65,8 @@ pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
             () = core.stopping() => return,
         }
         if core.clock.elapsed() >= next_look {
-            look_for_laggards(&core, &isr);
-            let half_ms = (core.config().replication.lag_time_max_ms / 2).clamp(1, LONGEST_LOOK_MS);
+            shrink_lagging_isrs(&core, &isr);
+            let half_ms = (core.config().replication.lag_time_max_ms / 2).clamp(1, CHECK_INTERVAL_MS_MAX);
             next_look = core.clock.elapsed() + Duration::from_millis(half_ms.unsigned_abs());
         }
         let asked = isr.queue.take();
@@ -81,7 +81,7 @@ pub async fn run(core: Arc<Core>, isr: Arc<IsrQueue>) {
 }
 
 /// A single broker has no followers.
-fn look_for_laggards(core: &Core, isr: &IsrQueue) {
+fn shrink_lagging_isrs(core: &Core, isr: &IsrQueue) {
     if core.image().brokers().len() > 1 {
         for partition in core.partitions.all() {
             if partition.shrink_isr() {
@@ -93,7 +93,7 @@ fn look_for_laggards(core: &Core, isr: &IsrQueue) {
 
 /// Sends the proposals of `partitions`. Returns `false` if some must be retried.
 async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>) -> bool {
-    let mut proposals: HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)> = HashMap::new();
+    let mut proposals: HashMap<(Uuid, i32), (&Arc<Partition>, IsrProposal)> = HashMap::new();
     for partition in partitions {
         if let Some(proposal) = partition.proposal() {
             proposals.insert((partition.topic_id(), partition.id().partition), (partition, proposal));
@@ -115,7 +115,7 @@ async fn ask(core: &Core, isr: &IsrQueue, partitions: &VecDeque<Arc<Partition>>)
 
 fn request_of(
     core: &Core,
-    proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)>,
+    proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, IsrProposal)>,
 ) -> AlterPartitionRequest {
     let broker_epoch = core.image().broker(core.id.0).map_or(-1, |broker| broker.epoch);
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
@@ -147,7 +147,7 @@ fn request_of(
 }
 
 fn settle(
-    proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, Proposal)>,
+    proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, IsrProposal)>,
     response: &AlterPartitionResponse,
 ) -> bool {
     let mut is_settled = true;
@@ -157,7 +157,7 @@ fn settle(
                 continue;
             };
             let outcome = match ErrorCode::from_wire(answer.error_code) {
-                ErrorCode::None => Ok(Granted {
+                ErrorCode::None => Ok(CommittedIsr {
                     leader_epoch: LeaderEpoch(answer.leader_epoch),
                     partition_epoch: answer.partition_epoch,
                     isr: answer.isr.clone(),
@@ -172,7 +172,8 @@ fn settle(
                     info!(partition = %partition.id(), "the controller rejected the ISR change: {}", code.name());
                 }
             }
-            is_settled &= partition.answered(proposal, outcome) != After::Again;
+            is_settled &=
+                partition.handle_alter_partition_result(proposal, outcome) != AlterPartitionOutcome::Retry;
         }
     }
     is_settled

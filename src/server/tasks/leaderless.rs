@@ -13,7 +13,7 @@ use tracing::{info, warn};
 const PAUSES: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(120)];
 /// How long a controller may take to respond before it counts as unreachable.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until the controller thread ends. Returns immediately on a standalone node.
 pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
@@ -54,8 +54,8 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
     }
     let options = ConnectionOptions {
         client_id: "klamm-waiting".into(),
-        connect_timeout: PATIENCE,
-        request_timeout: PATIENCE,
+        connect_timeout: TIMEOUT,
+        request_timeout: TIMEOUT,
         ..calls.clone()
     };
     let mut silent = Vec::new();

@@ -68,7 +68,7 @@ async fn carry_out(core: &Arc<Core>, partition: &Arc<Partition>) {
         Ok(false) => {}
         Err(error) => {
             error!(partition = %partition.id(), "cannot move the replica to another log directory: {error}");
-            core.failures.look();
+            core.failures.check();
             if let Some(mut future) = partition.cancel_move()
                 && let Err(error) = core.partitions.remove_log(&mut future)
             {
@@ -132,7 +132,7 @@ fn rest_after(bytes: usize, bytes_per_second: i64) -> Duration {
 
 fn swap(core: &Core, partition: &Partition) -> Result<bool, StorageError> {
     let now_ms = core.clock.now_ms();
-    let finished = core.partitions.with_points(Some(partition), |mut points| {
+    let finished = core.partitions.with_checkpoints(Some(partition), |mut points| {
         partition.finish_move(now_ms, |point| {
             // Records below the log start offset must not reappear after a crash here.
             if let Some(directory) = core.directories.at(&point.directory) {
@@ -145,9 +145,9 @@ fn swap(core: &Core, partition: &Partition) -> Result<bool, StorageError> {
     let Some(mut before) = finished? else { return Ok(false) };
     if let Err(error) = core.partitions.remove_log(&mut before) {
         error!(partition = %partition.id(), "cannot delete the log in the old directory: {error}");
-        core.failures.look();
+        core.failures.check();
     }
-    core.partitions.with_points(None, |points| {
+    core.partitions.with_checkpoints(None, |points| {
         Checkpoint::ALL.into_iter().for_each(|kind| core.directories.write_checkpoint(kind, &points));
     });
     Ok(true)

@@ -18,11 +18,11 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The directory assignments that the controller has not recorded yet.
 #[derive(Default)]
-pub(crate) struct Untold {
+pub(crate) struct PendingAssignments {
     replicas: BTreeMap<(Uuid, i32), Uuid>,
 }
 
-impl Untold {
+impl PendingAssignments {
     /// Sends the pending assignments, including new ones. Returns whether all were recorded.
     pub(crate) async fn tell(&mut self, core: &Core) -> bool {
         for replica in core.partitions.take_misplaced() {
@@ -51,11 +51,11 @@ impl Untold {
 }
 
 /// Runs until the broker begins to stop. Nothing else waits for it, because the controller may be unavailable for long.
-pub(crate) async fn run(core: Arc<Core>, mut untold: Untold) {
+pub(crate) async fn run(core: Arc<Core>, mut assignments: PendingAssignments) {
     let mut applied = core.partitions.applied();
     loop {
         let is_told = tokio::select! {
-            is_told = untold.tell(&core) => is_told,
+            is_told = assignments.tell(&core) => is_told,
             () = core.stopping() => break,
         };
         tokio::select! {
@@ -66,6 +66,6 @@ pub(crate) async fn run(core: Arc<Core>, mut untold: Untold) {
     }
     if !core.controller.is_member() {
         // The local controller responds immediately, and the next start must know each partition's directory.
-        untold.tell(&core).await;
+        assignments.tell(&core).await;
     }
 }

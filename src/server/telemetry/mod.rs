@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
-use klamm_metadata::{Image, MetricsSubscription, WantedMetrics};
+use klamm_metadata::{Image, MetricsSubscription, RequestedMetrics};
 use klamm_observe::exposition::Exposition;
 use klamm_protocol::ErrorCode;
-use klamm_record::{BatchError, Codec, InflateLimits, Scratch, inflate_to_vec};
+use klamm_record::{BatchError, Codec, DecompressionLimits, Scratch, decompress_to_vec};
 use klamm_types::{Uuid, random};
 use parking_lot::Mutex;
 use tracing::warn;
@@ -51,7 +51,7 @@ pub struct ClientFacts {
 pub struct Granted {
     pub instance_id: Uuid,
     pub subscription_id: i32,
-    pub wanted: WantedMetrics,
+    pub wanted: RequestedMetrics,
 }
 
 #[derive(Debug)]
@@ -180,11 +180,12 @@ fn read(codec: Codec, metrics: &[u8], bytes_max: usize) -> Result<BTreeMap<Serie
     if metrics.len() > bytes_max {
         return Err(ErrorCode::TelemetryTooLarge);
     }
-    let limits = InflateLimits { floor_bytes: bytes_max as u64, ratio: 0 };
-    let body = inflate_to_vec(codec, metrics, &limits, &mut Scratch::new()).map_err(|error| match error {
-        BatchError::InflatesTooFar { .. } => ErrorCode::TelemetryTooLarge,
-        _ => ErrorCode::InvalidRecord,
-    })?;
+    let limits = DecompressionLimits { floor_bytes: bytes_max as u64, ratio: 0 };
+    let body =
+        decompress_to_vec(codec, metrics, &limits, &mut Scratch::new()).map_err(|error| match error {
+            BatchError::DecompressedTooLarge { .. } => ErrorCode::TelemetryTooLarge,
+            _ => ErrorCode::InvalidRecord,
+        })?;
     samples(&body, CLIENT_BYTES_MAX).map_err(|error| match error {
         PushError::TooLarge(_) => ErrorCode::TelemetryTooLarge,
         PushError::Malformed(_) => ErrorCode::InvalidRecord,
@@ -199,11 +200,11 @@ impl State {
         instance_id: Uuid,
         facts: &ClientFacts,
         now_ms: i64,
-    ) -> (&mut Client, WantedMetrics) {
+    ) -> (&mut Client, RequestedMetrics) {
         self.subscriptions.follow(image);
         let id_text = instance_id.to_string();
         let wanted =
-            WantedMetrics::of(&self.subscriptions.parsed, |selector| facts.value(selector, &id_text));
+            RequestedMetrics::of(&self.subscriptions.parsed, |selector| facts.value(selector, &id_text));
         let subscription_id = subscription_id(instance_id, &wanted);
         if !self.clients.contains_key(&instance_id) && self.clients.len() >= CLIENTS_MAX {
             self.forget_silent(now_ms);
@@ -348,7 +349,7 @@ impl ClientFacts {
 }
 
 /// Identical on every broker, so that a client may push to any of them.
-fn subscription_id(instance_id: Uuid, wanted: &WantedMetrics) -> i32 {
+fn subscription_id(instance_id: Uuid, wanted: &RequestedMetrics) -> i32 {
     let mut hasher = DefaultHasher::new();
     (instance_id.0, &wanted.metrics, wanted.interval_ms).hash(&mut hasher);
     // Truncating the hash is intended.

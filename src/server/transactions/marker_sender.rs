@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use klamm_coordinator::transactions::{Marked, Marker, MarkerResult, Partition, Shard};
+use klamm_coordinator::transactions::{Marker, MarkerResponse, MarkerResult, Partition, Shard};
 use klamm_metadata::Image;
 use klamm_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
@@ -16,17 +16,17 @@ use klamm_types::task;
 
 use super::marker_writer::{self, Written};
 use crate::coordinators::Slot;
-use crate::groups::Groups;
-use crate::inter_broker::channel::{BrokerLanes, Gathered};
+use crate::groups::GroupCoordinator;
+use crate::inter_broker::channel::{Batched, BrokerChannels};
 
 pub struct MarkerSender {
-    groups: Arc<Groups>,
-    others: BrokerLanes<WritableTxnMarker>,
+    groups: Arc<GroupCoordinator>,
+    others: BrokerChannels<WritableTxnMarker>,
 }
 
 impl MarkerSender {
-    pub fn new(groups: Arc<Groups>) -> Self {
-        Self { groups, others: BrokerLanes::default() }
+    pub fn new(groups: Arc<GroupCoordinator>) -> Self {
+        Self { groups, others: BrokerChannels::default() }
     }
 
     /// Sends the markers of `slot`, and reports the result for each partition to it.
@@ -56,7 +56,7 @@ impl MarkerSender {
 }
 
 /// Writes a marker to local partitions. Returns `None` if the result is reported later, after replication.
-fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]) -> Option<Marked> {
+fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]) -> Option<MarkerResponse> {
     let mut written =
         marker_writer::write(&slot.core, &slot.services.markers.groups, &writable(marker, partitions));
     if !marker_writer::is_waiting(&written) {
@@ -73,10 +73,10 @@ fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]
 
 async fn send_there(slot: Arc<Slot<Shard>>, marker: Marker, leader: i32, partitions: Vec<Partition>) {
     let image = slot.core.image();
-    let question = writable(&marker, &partitions);
+    let query = writable(&marker, &partitions);
     let answered = async {
         let broker = image.broker(leader).ok_or(ErrorCode::NotLeaderOrFollower)?;
-        slot.services.markers.others.ask(&slot.core, broker, question).await
+        slot.services.markers.others.ask(&slot.core, broker, query).await
     };
     let leads_none = |image: &Arc<Image>| {
         partitions.iter().all(|(topic, index)| {
@@ -112,16 +112,16 @@ fn result_of(written: Written) -> (Partition, ErrorCode) {
     ((written.topic, written.partition_index), code)
 }
 
-fn marked(marker: &Marker, codes: impl Iterator<Item = (Partition, ErrorCode)>) -> Marked {
-    Marked {
+fn marked(marker: &Marker, codes: impl Iterator<Item = (Partition, ErrorCode)>) -> MarkerResponse {
+    MarkerResponse {
         id: marker.id,
         transactional_id: marker.transactional_id.clone(),
         results: codes.map(|(partition, code)| (partition, MarkerResult::of(code))).collect(),
     }
 }
 
-fn all(marker: &Marker, partitions: Vec<Partition>, result: MarkerResult) -> Marked {
-    Marked {
+fn all(marker: &Marker, partitions: Vec<Partition>, result: MarkerResult) -> MarkerResponse {
+    MarkerResponse {
         id: marker.id,
         transactional_id: marker.transactional_id.clone(),
         results: partitions.into_iter().map(|partition| (partition, result)).collect(),
@@ -152,9 +152,9 @@ fn writable(marker: &Marker, partitions: &[Partition]) -> WritableTxnMarker {
     }
 }
 
-impl Gathered for WritableTxnMarker {
+impl Batched for WritableTxnMarker {
     type Key = i64;
-    type Answer = HashMap<(Str, i32), ErrorCode>;
+    type Response = HashMap<(Str, i32), ErrorCode>;
     type Request = WriteTxnMarkersRequest;
     const PURPOSE: &'static str = "transaction-markers";
     const VERSION_MIN: i16 = 1;
@@ -168,7 +168,7 @@ impl Gathered for WritableTxnMarker {
         WriteTxnMarkersRequest { markers, ..WriteTxnMarkersRequest::default() }
     }
 
-    fn answers(response: WriteTxnMarkersResponse) -> Result<HashMap<i64, Self::Answer>, ErrorCode> {
+    fn answers(response: WriteTxnMarkersResponse) -> Result<HashMap<i64, Self::Response>, ErrorCode> {
         let markers = response.markers.into_iter().map(|marker| {
             let partitions = marker.topics.into_iter().flat_map(|topic| {
                 let name = topic.name;

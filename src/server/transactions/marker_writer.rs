@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::rights::Allowed;
+use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::BatchBuilder;
@@ -16,7 +16,7 @@ use klamm_types::{ProducerEpoch, ProducerId, duration_of_ms};
 use crate::core::Core;
 use crate::core::acknowledgement::until_safe;
 use crate::core::error_map;
-use crate::groups::{EndOfTransaction, Groups, OFFSETS_TOPIC};
+use crate::groups::{EndOfTransaction, GroupCoordinator, OFFSETS_TOPIC};
 
 /// The result of appending a marker to one partition.
 pub struct Written {
@@ -33,7 +33,7 @@ impl Written {
 }
 
 /// Appends one marker to each partition that it names. Partitions succeed or fail independently.
-pub fn write(core: &Core, groups: &Groups, marker: &WritableTxnMarker) -> Vec<Written> {
+pub fn write(core: &Core, groups: &GroupCoordinator, marker: &WritableTxnMarker) -> Vec<Written> {
     let mut written = Vec::new();
     let (id, epoch) = (ProducerId(marker.producer_id), ProducerEpoch(marker.producer_epoch));
     let (now_ms, commits) = (core.clock.now_ms(), marker.transaction_result);
@@ -51,7 +51,7 @@ pub fn write(core: &Core, groups: &Groups, marker: &WritableTxnMarker) -> Vec<Wr
                 producer_id: marker.producer_id,
                 topic: topic.name.detached(),
                 partition_index,
-                outcome: outcome.map_err(as_coordinators_know),
+                outcome: outcome.map_err(error_for_coordinator),
             });
         }
     }
@@ -73,7 +73,7 @@ pub async fn until_committed(core: &Core, written: &mut [Written]) {
         if let Ok((partition, accepted)) = outcome
             && let Err(failure) = until_safe(core, partition, &accepted.durability, deadline).await
         {
-            *outcome = Err(as_coordinators_know(failure.code));
+            *outcome = Err(error_for_coordinator(failure.code));
         }
     }
 }
@@ -84,7 +84,7 @@ fn append(
     index: i32,
     end: &EndOfTransaction,
 ) -> Result<(Arc<Partition>, Accepted), ErrorCode> {
-    let partition = core.partition(Allowed::by_broker(topic), index)?;
+    let partition = core.partition(Authorized::by_broker(topic), index)?;
     let appended = partition.append_by(end.writer, &end.batch, Acks::All, -1, core.clock.now_ms());
     let accepted = appended.map_err(|error| {
         core.note_failure(&partition, &error);
@@ -94,7 +94,7 @@ fn append(
 }
 
 /// A transaction coordinator retries after NOT_LEADER_OR_FOLLOWER, but treats these codes as final.
-fn as_coordinators_know(code: ErrorCode) -> ErrorCode {
+fn error_for_coordinator(code: ErrorCode) -> ErrorCode {
     match code {
         ErrorCode::CoordinatorNotAvailable
         | ErrorCode::CoordinatorLoadInProgress

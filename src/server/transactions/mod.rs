@@ -14,4 +14,4 @@ mod producer_ids;
 mod shard;
 pub(crate) mod verifier;
 
-pub use shard::{TransactionServices, Transactions};
+pub use shard::{TransactionCoordinator, TransactionServices};

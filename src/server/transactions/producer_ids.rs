@@ -69,6 +69,6 @@ fn unused_part(core: &Core, block: Range<i64>) -> Range<i64> {
     let last_used = |log: &Log| {
         log.active_producers().map(|producer| producer.producer_id.0).filter(|id| block.contains(id)).max()
     };
-    let last = core.partitions.all().iter().filter_map(|partition| partition.look(last_used)).max();
+    let last = core.partitions.all().iter().filter_map(|partition| partition.peek_log(last_used)).max();
     last.map_or(block.start, |id| id + 1)..block.end
 }

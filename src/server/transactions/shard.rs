@@ -6,20 +6,20 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::LogError;
 use klamm_coordinator::transactions::{
-    self, Answer, Marked, Marker, Request, Surroundings, batches_of, replay,
+    self, Marker, MarkerResponse, Request, Response, StepContext, batches_of, replay,
 };
-use klamm_metadata::rights::named;
+use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{Offset, task};
 
 use super::marker_sender::MarkerSender;
 use super::producer_ids::ProducerIds;
-use crate::coordinators::{Around, Asked, Coordinators, Effects, MIN_IN_SYNC, Shard, Slot, Step};
-use crate::groups::Groups;
+use crate::coordinators::{Asked, Coordinators, Effects, MIN_IN_SYNC, Shard, ShardContext, Slot, Step};
+use crate::groups::GroupCoordinator;
 use crate::inter_broker::internal_producer::setting;
 
-pub type Transactions = Coordinators<transactions::Shard>;
+pub type TransactionCoordinator = Coordinators<transactions::Shard>;
 
 /// What the transaction coordinator needs besides its log.
 pub struct TransactionServices {
@@ -29,17 +29,17 @@ pub struct TransactionServices {
 
 impl TransactionServices {
     /// Markers for `__consumer_offsets` are written through `groups`.
-    pub fn new(groups: Arc<Groups>) -> Arc<Self> {
+    pub fn new(groups: Arc<GroupCoordinator>) -> Arc<Self> {
         Arc::new(Self { producer_ids: ProducerIds::default(), markers: MarkerSender::new(groups) })
     }
 }
 
 /// A side effect of the transaction coordinator.
-pub enum Errand {
+pub enum SideEffect {
     /// Write the commit or abort marker to the transaction's partitions.
     Mark(Marker),
     /// Producer ids are running out.
-    DrawProducerIds,
+    AllocateProducerIds,
 }
 
 impl Shard for transactions::Shard {
@@ -47,9 +47,9 @@ impl Shard for transactions::Shard {
     const WHAT: &'static str = "transactions";
     type Named = named::TransactionalId;
     type Request = Request;
-    type Answer = Answer;
-    type News = Vec<Marked>;
-    type Errand = Errand;
+    type Response = Response;
+    type Event = Vec<MarkerResponse>;
+    type SideEffect = SideEffect;
     type Services = TransactionServices;
 
     fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
@@ -76,12 +76,12 @@ impl Shard for transactions::Shard {
 
     fn step(
         &mut self,
-        around: &Around<'_>,
+        around: &ShardContext<'_>,
         services: &TransactionServices,
         step: Step<'_, Self>,
     ) -> Result<Effects<Self>, LogError> {
         let mut producer_ids = || services.producer_ids.next();
-        let surroundings = Surroundings {
+        let surroundings = StepContext {
             now: around.now,
             image: around.image,
             settings: &around.config.transactions,
@@ -91,21 +91,21 @@ impl Shard for transactions::Shard {
         let effects = match step {
             Step::Loaded => self.loaded(surroundings),
             Step::Handle(Asked { token, client, version, request }) => {
-                self.handle(surroundings, transactions::Asked { token, client, version, request })
+                self.handle(surroundings, transactions::ClientRequest { token, client, version, request })
             }
             Step::Tick => self.tick(surroundings).unwrap_or_default(),
             Step::Expire => self.expire(surroundings),
-            Step::Follow(changes) => self.follow(surroundings, changes),
-            Step::Hear(marked) => self.marked(surroundings, &marked),
+            Step::Follow(changes) => self.on_topic_changes(surroundings, changes),
+            Step::Hear(marked) => self.on_marker_responses(surroundings, &marked),
         };
         let batches = batches_of(&effects.records, around.now.wall_ms, around.record_bytes_max)?;
         // Requests that found no producer id get a retriable error; ids will have been allocated by the retry.
-        let refused = effects.again.iter().map(|asked| {
-            (asked.token, asked.request.refuse(asked.version, ErrorCode::CoordinatorLoadInProgress))
+        let refused = effects.deferred.iter().map(|asked| {
+            (asked.token, asked.request.error_response(asked.version, ErrorCode::CoordinatorLoadInProgress))
         });
-        let answers = effects.answers.into_iter().chain(refused).collect();
-        let draws = effects.needs_producer_ids.then_some(Errand::DrawProducerIds);
-        let errands = effects.markers.into_iter().map(Errand::Mark).chain(draws).collect();
+        let answers = effects.responses.into_iter().chain(refused).collect();
+        let draws = effects.needs_producer_ids.then_some(SideEffect::AllocateProducerIds);
+        let errands = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
         Ok(Effects { batches, answers, errands })
     }
 
@@ -125,12 +125,12 @@ impl Shard for transactions::Shard {
         config.request_timeout_ms
     }
 
-    fn run(slot: &Arc<Slot<Self>>, errands: Vec<Errand>) {
+    fn run(slot: &Arc<Slot<Self>>, errands: Vec<SideEffect>) {
         let mut markers = Vec::new();
         for errand in errands {
             match errand {
-                Errand::Mark(marker) => markers.push(marker),
-                Errand::DrawProducerIds => {
+                SideEffect::Mark(marker) => markers.push(marker),
+                SideEffect::AllocateProducerIds => {
                     let slot = Arc::clone(slot);
                     // After a failure, the next request that needs an id tries again.
                     task::spawn(async move {

@@ -11,9 +11,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use klamm_coordinator::Client;
-use klamm_coordinator::transactions::{Answer, Request, Shard};
+use klamm_coordinator::transactions::{Request, Response, Shard};
 use klamm_metadata::Image;
-use klamm_metadata::rights::Allowed;
+use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -24,23 +24,24 @@ use klamm_protocol::{ErrorCode, Message as _, Str};
 use klamm_types::{ProducerEpoch, ProducerId};
 use parking_lot::Mutex;
 
-use super::shard::Transactions;
+use super::shard::TransactionCoordinator;
 use crate::coordinators::{Shard as _, coordinator_of};
 use crate::core::Core;
-use crate::inter_broker::channel::{BrokerLanes, Gathered};
+use crate::inter_broker::channel::{Batched, BrokerChannels};
 
-pub type Answering = Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send>>;
+pub type PendingVerification =
+    Pin<Box<dyn Future<Output = Result<AddPartitionsToTxnResult, ErrorCode>> + Send>>;
 
 /// A transaction coordinator as partition leaders use it.
 pub trait VerifyTransactions: Send + Sync {
     /// Handles one transaction of AddPartitionsToTxn version 5: adds its partitions, or with `verify_only` checks that
     /// they have been added.
-    fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> Answering;
+    fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> PendingVerification;
 }
 
 /// What a client supports, judging by its request version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Understanding {
+pub enum TransactionSupport {
     /// Only the original error codes.
     Plain,
     /// Also TRANSACTION_ABORTABLE.
@@ -49,7 +50,7 @@ pub enum Understanding {
     ImplicitAdds,
 }
 
-impl Understanding {
+impl TransactionSupport {
     #[must_use]
     pub fn of_produce(version: i16) -> Self {
         match version {
@@ -86,17 +87,17 @@ impl Understanding {
 
 /// A transaction, and the partitions that are new to it.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Question {
+pub struct VerificationQuery {
     pub transactional_id: Str,
     pub producer_id: ProducerId,
     pub producer_epoch: ProducerEpoch,
     /// Topic and partition index.
     pub partitions: Vec<(Str, i32)>,
     /// Selects the error codes that the client understands.
-    pub understanding: Understanding,
+    pub support: TransactionSupport,
 }
 
-impl Question {
+impl VerificationQuery {
     fn transaction(&self) -> AddPartitionsToTxnTransaction {
         let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
         for (name, index) in &self.partitions {
@@ -113,7 +114,7 @@ impl Question {
             transactional_id: self.transactional_id.clone(),
             producer_id: self.producer_id.0,
             producer_epoch: self.producer_epoch.0,
-            verify_only: !self.understanding.adds(),
+            verify_only: !self.support.adds(),
             topics,
             ..AddPartitionsToTxnTransaction::default()
         }
@@ -123,7 +124,7 @@ impl Question {
     fn read(&self, answer: Result<AddPartitionsToTxnResult, ErrorCode>) -> Vec<ErrorCode> {
         let result = match answer {
             Ok(result) => result,
-            Err(code) => return vec![self.understanding.translate(code); self.partitions.len()],
+            Err(code) => return vec![self.support.translate(code); self.partitions.len()],
         };
         let mut codes = HashMap::new();
         for topic in &result.topic_results {
@@ -135,7 +136,7 @@ impl Question {
         let code = |(name, index): &(Str, i32)| {
             // A partition that is missing from the response is not verified.
             let said = codes.get(&(&**name, *index)).copied().unwrap_or(ErrorCode::NetworkException);
-            self.understanding.translate(said)
+            self.support.translate(said)
         };
         self.partitions.iter().map(code).collect()
     }
@@ -143,19 +144,19 @@ impl Question {
 
 pub struct TransactionVerifier {
     core: Arc<Core>,
-    transactions: Arc<Transactions>,
+    transactions: Arc<TransactionCoordinator>,
     /// Replaces the local coordinator in tests.
     own: Mutex<Option<Arc<dyn VerifyTransactions>>>,
-    others: BrokerLanes<AddPartitionsToTxnTransaction>,
+    others: BrokerChannels<AddPartitionsToTxnTransaction>,
 }
 
 impl TransactionVerifier {
-    pub fn new(transactions: &Arc<Transactions>) -> Self {
+    pub fn new(transactions: &Arc<TransactionCoordinator>) -> Self {
         Self {
             core: Arc::clone(&transactions.core),
             transactions: Arc::clone(transactions),
             own: Mutex::default(),
-            others: BrokerLanes::default(),
+            others: BrokerChannels::default(),
         }
     }
 
@@ -164,22 +165,22 @@ impl TransactionVerifier {
     }
 
     /// Returns an error code for each partition, in order.
-    pub async fn verify(&self, question: &Question) -> Vec<ErrorCode> {
+    pub async fn verify(&self, query: &VerificationQuery) -> Vec<ErrorCode> {
         let answer = tokio::select! {
-            answer = self.ask(question) => answer,
+            answer = self.ask(query) => answer,
             // A waiting client would delay shutdown.
             () = self.core.stopping() => Err(ErrorCode::NetworkException),
         };
-        question.read(answer)
+        query.read(answer)
     }
 
-    async fn ask(&self, question: &Question) -> Result<AddPartitionsToTxnResult, ErrorCode> {
+    async fn ask(&self, query: &VerificationQuery) -> Result<AddPartitionsToTxnResult, ErrorCode> {
         let mut changes = self.core.controller.changes();
         loop {
             let image = Arc::clone(&changes.borrow_and_update());
-            let broker = coordinator_of(&image, Shard::TOPIC, &question.transactional_id);
+            let broker = coordinator_of(&image, Shard::TOPIC, &query.transactional_id);
             let broker = broker.ok_or(ErrorCode::CoordinatorNotAvailable)?;
-            let transaction = question.transaction();
+            let transaction = query.transaction();
             if broker.id == self.core.id.0 {
                 let own = self.own.lock().clone();
                 return match own {
@@ -188,7 +189,7 @@ impl TransactionVerifier {
                 };
             }
             let is_another = |image: &Arc<Image>| {
-                let now = coordinator_of(image, Shard::TOPIC, &question.transactional_id);
+                let now = coordinator_of(image, Shard::TOPIC, &query.transactional_id);
                 now.is_none_or(|now| (now.id, now.epoch) != (broker.id, broker.epoch))
             };
             tokio::select! {
@@ -202,22 +203,22 @@ impl TransactionVerifier {
 }
 
 async fn ask_own(
-    transactions: &Transactions,
+    transactions: &TransactionCoordinator,
     transaction: AddPartitionsToTxnTransaction,
 ) -> Result<AddPartitionsToTxnResult, ErrorCode> {
     let id = transaction.transactional_id.clone();
     let request = Request::AddPartitions { transaction, unauthorized: Vec::new() };
     let (client, version) = (Client::default(), *AddPartitionsToTxnRequest::VERSIONS.end());
-    let asking = transactions.ask(Ok(Allowed::by_broker(&id)), client, version, request);
+    let asking = transactions.ask(Ok(Authorized::by_broker(&id)), client, version, request);
     match asking.outcome().await? {
-        Answer::AddPartitions(result) => Ok(result),
+        Response::AddPartitions(result) => Ok(result),
         _ => Err(ErrorCode::UnknownServerError),
     }
 }
 
-impl Gathered for AddPartitionsToTxnTransaction {
+impl Batched for AddPartitionsToTxnTransaction {
     type Key = Str;
-    type Answer = AddPartitionsToTxnResult;
+    type Response = AddPartitionsToTxnResult;
     type Request = AddPartitionsToTxnRequest;
     const PURPOSE: &'static str = "transaction-verifier";
     const VERSION_MIN: i16 = 4;
@@ -255,14 +256,14 @@ mod tests {
         AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
     };
     use klamm_protocol::messages::register_broker_record::RegisterBrokerRecord;
-    use klamm_test_support::mock_broker::{Asked, Reply, api_versions, listen_tcp};
+    use klamm_test_support::mock_broker::{MockRequest, MockResponse, api_versions, listen_tcp};
     use klamm_types::{LeaderEpoch, Offset};
     use tokio::sync::{mpsc, watch};
 
     use super::*;
-    use crate::inter_broker::channel::{End, Lane as BrokerLane};
+    use crate::inter_broker::channel::{Channel as BrokerChannel, Destination};
 
-    type Lane = BrokerLane<AddPartitionsToTxnTransaction>;
+    type Channel = BrokerChannel<AddPartitionsToTxnTransaction>;
 
     #[derive(Clone, Copy)]
     enum Act {
@@ -276,10 +277,10 @@ mod tests {
     async fn coordinator(
         highest: i16,
         acts: impl IntoIterator<Item = Act>,
-    ) -> (Arc<Lane>, mpsc::UnboundedReceiver<Vec<String>>) {
+    ) -> (Arc<Channel>, mpsc::UnboundedReceiver<Vec<String>>) {
         let (told, asked_for) = mpsc::unbounded_channel();
         let acts = Mutex::new(acts.into_iter().collect::<VecDeque<_>>());
-        let address = listen_tcp(move |mut asked: Asked| {
+        let address = listen_tcp(move |mut asked: MockRequest| {
             if asked.key() == ApiKey::ApiVersions {
                 let mut versions = api_versions();
                 let api = versions.api_keys.iter_mut().find(|api| api.api_key == 24).unwrap();
@@ -295,13 +296,13 @@ mod tests {
                     error_code: code.code(),
                     ..AddPartitionsToTxnResponse::default()
                 }),
-                Act::HangUp => Reply::Close,
-                Act::KeepSilent => Reply::Nothing,
+                Act::HangUp => MockResponse::Close,
+                Act::KeepSilent => MockResponse::Nothing,
             }
         })
         .await;
         let address = Address::Tcp { host: address.ip().to_string(), port: address.port() };
-        (Lane::new(End { broker: 2, epoch: 7, address }), asked_for)
+        (Channel::new(Destination { broker: 2, epoch: 7, address }), asked_for)
     }
 
     /// An image with broker 2. The mock coordinator is broker 2 with epoch 7.
@@ -328,95 +329,96 @@ mod tests {
         }
     }
 
-    fn question(id: &str, understanding: Understanding) -> Question {
-        Question {
+    fn query(id: &str, support: TransactionSupport) -> VerificationQuery {
+        VerificationQuery {
             transactional_id: id.into(),
             producer_id: ProducerId(7),
             producer_epoch: ProducerEpoch(0),
             partitions: vec![("t".into(), 0)],
-            understanding,
+            support,
         }
     }
 
-    async fn ask(lane: &Arc<Lane>, id: &str) -> ErrorCode {
-        ask_while(lane, id, watch::Sender::new(image(7, false)).subscribe()).await
+    async fn ask(channel: &Arc<Channel>, id: &str) -> ErrorCode {
+        ask_while(channel, id, watch::Sender::new(image(7, false)).subscribe()).await
     }
 
-    async fn ask_while(lane: &Arc<Lane>, id: &str, changes: watch::Receiver<Arc<Image>>) -> ErrorCode {
-        let question = question(id, Understanding::ImplicitAdds);
+    async fn ask_while(channel: &Arc<Channel>, id: &str, changes: watch::Receiver<Arc<Image>>) -> ErrorCode {
+        let query = query(id, TransactionSupport::ImplicitAdds);
         let options =
             ConnectionOptions { request_timeout: Duration::from_secs(3_600), ..ConnectionOptions::default() };
-        let answer = lane.ask(&options, changes, question.transaction()).await;
-        question.read(answer)[0]
+        let answer = channel.ask(&options, changes, query.transaction()).await;
+        query.read(answer)[0]
     }
 
     #[tokio::test]
     async fn one_request_serves_all_that_came_while_another_was_on_its_way() {
-        let (lane, mut asked) = coordinator(5, []).await;
+        let (channel, mut asked) = coordinator(5, []).await;
         // The runtime has one thread, so all four are queued before anything is sent.
-        let codes = tokio::join!(ask(&lane, "a"), ask(&lane, "b"), ask(&lane, "a"), ask(&lane, "c"));
+        let codes =
+            tokio::join!(ask(&channel, "a"), ask(&channel, "b"), ask(&channel, "a"), ask(&channel, "c"));
         assert_eq!(codes, (ErrorCode::None, ErrorCode::None, ErrorCode::None, ErrorCode::None));
         assert_eq!(asked.recv().await.unwrap(), ["a", "b", "c"]);
         assert_eq!(asked.recv().await.unwrap(), ["a"], "twice in one request would be one answer");
-        assert_eq!(ask(&lane, "d").await, ErrorCode::None);
-        assert!(lane.is_idle());
+        assert_eq!(ask(&channel, "d").await, ErrorCode::None);
+        assert!(channel.is_idle());
     }
 
     #[tokio::test]
     async fn what_nobody_waits_for_any_more_is_not_asked() {
-        let (lane, mut asked) = coordinator(5, []).await;
+        let (channel, mut asked) = coordinator(5, []).await;
         tokio::select! {
             biased;
-            code = ask(&lane, "gone") => panic!("{code:?}"),
+            code = ask(&channel, "gone") => panic!("{code:?}"),
             () = std::future::ready(()) => {}
         }
-        assert_eq!(ask(&lane, "a").await, ErrorCode::None);
+        assert_eq!(ask(&channel, "a").await, ErrorCode::None);
         assert_eq!(asked.recv().await.unwrap(), ["a"]);
     }
 
     #[tokio::test]
     async fn a_coordinator_that_hangs_up_or_refuses_is_asked_again_by_the_next() {
         let refuse = [Act::HangUp, Act::Refuse(ErrorCode::ClusterAuthorizationFailed)];
-        let (lane, _asked) = coordinator(5, refuse).await;
-        assert_eq!(ask(&lane, "a").await, ErrorCode::NetworkException);
-        assert_eq!(ask(&lane, "a").await, ErrorCode::InvalidTxnState);
-        assert_eq!(ask(&lane, "a").await, ErrorCode::None);
+        let (channel, _asked) = coordinator(5, refuse).await;
+        assert_eq!(ask(&channel, "a").await, ErrorCode::NetworkException);
+        assert_eq!(ask(&channel, "a").await, ErrorCode::InvalidTxnState);
+        assert_eq!(ask(&channel, "a").await, ErrorCode::None);
     }
 
     #[tokio::test]
     async fn nobody_waits_for_a_coordinator_that_is_fenced_or_lives_anew() {
         for after in [image(7, true), image(8, false), Arc::default()] {
-            let (lane, mut asked) = coordinator(5, [Act::KeepSilent]).await;
+            let (channel, mut asked) = coordinator(5, [Act::KeepSilent]).await;
             let changes = watch::Sender::new(image(7, false));
             // The second request queues behind the first.
             let then = async {
                 assert_eq!(asked.recv().await.unwrap(), ["a"]);
                 let fence = async { changes.send_replace(after) };
-                tokio::join!(ask_while(&lane, "b", changes.subscribe()), fence).0
+                tokio::join!(ask_while(&channel, "b", changes.subscribe()), fence).0
             };
-            let codes = tokio::join!(ask_while(&lane, "a", changes.subscribe()), then);
+            let codes = tokio::join!(ask_while(&channel, "a", changes.subscribe()), then);
             assert_eq!(codes, (ErrorCode::NetworkException, ErrorCode::NetworkException));
             // Once unfenced, the broker is reached over a new connection.
             changes.send_replace(image(7, false));
-            assert_eq!(ask_while(&lane, "c", changes.subscribe()).await, ErrorCode::None);
+            assert_eq!(ask_while(&channel, "c", changes.subscribe()).await, ErrorCode::None);
         }
     }
 
     #[tokio::test]
     async fn a_broker_that_cannot_verify_confirms_nothing() {
-        let (lane, _asked) = coordinator(3, []).await;
-        assert_eq!(ask(&lane, "a").await, ErrorCode::NetworkException);
+        let (channel, _asked) = coordinator(3, []).await;
+        assert_eq!(ask(&channel, "a").await, ErrorCode::NetworkException);
     }
 
     #[test]
     fn a_partition_that_is_not_in_the_answer_is_not_confirmed() {
-        let mut question = question("a", Understanding::Plain);
-        question.partitions = vec![("t".into(), 0), ("t".into(), 1), ("u".into(), 0)];
-        let transaction = question.transaction();
+        let mut query = query("a", TransactionSupport::Plain);
+        query.partitions = vec![("t".into(), 0), ("t".into(), 1), ("u".into(), 0)];
+        let transaction = query.transaction();
         assert!(transaction.verify_only);
         assert_eq!(transaction.topics.len(), 2);
         let request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
-        let codes = question.read(Ok(agree(&request).results_by_transaction.remove(0)));
+        let codes = query.read(Ok(agree(&request).results_by_transaction.remove(0)));
         assert_eq!(codes, [ErrorCode::None, ErrorCode::NetworkException, ErrorCode::NetworkException]);
     }
 }

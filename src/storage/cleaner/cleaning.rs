@@ -17,7 +17,7 @@ use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::log::{Log, Replacement, SourceSegment};
-use crate::place::{LogLocation, Suffix};
+use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{ScannedBatch, Scanner};
 use crate::segment::{BatchIndexInfo, Segment};
 use crate::transaction_index::AbortedTransaction;
@@ -37,7 +37,7 @@ pub enum Progress {
 
 /// Statistics of a finished round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Cleaned {
+pub struct CleanerStats {
     pub first_dirty_offset: Offset,
     /// The first dirty offset of the next round.
     pub cleaner_point: Offset,
@@ -104,7 +104,7 @@ pub struct Cleaning {
     groups: VecDeque<Range<usize>>,
     outputs: Vec<Output>,
     phase: Phase,
-    done: Cleaned,
+    done: CleanerStats,
 }
 
 impl Cleaning {
@@ -147,7 +147,7 @@ impl Cleaning {
             groups: VecDeque::new(),
             outputs: Vec::new(),
             phase: Phase::BuildOffsetMap(Cursor { slot, position: 0 }),
-            done: Cleaned { first_dirty_offset: first_dirty, ..Cleaned::default() },
+            done: CleanerStats { first_dirty_offset: first_dirty, ..CleanerStats::default() },
         }))
     }
 
@@ -181,7 +181,7 @@ impl Cleaning {
 
     /// Runs the step that needs the log. The caller holds the log's lock and prevents renames of its directory. Returns
     /// the statistics when the round ends.
-    pub fn settle(&mut self, log: &mut Log) -> Result<Option<Cleaned>, CleanError> {
+    pub fn work_locked(&mut self, log: &mut Log) -> Result<Option<CleanerStats>, CleanError> {
         if self.abort.load(Ordering::Acquire) {
             return Err(CleanError::Aborted);
         }

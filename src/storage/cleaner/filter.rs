@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use klamm_record::{
     BatchBuilder, BatchError, BatchHeader, BatchRef, Codec, Compression, ControlKey, ControlType,
-    InflateLimits, RecordRef, Scratch, empty_batch,
+    DecompressionLimits, RecordRef, Scratch, empty_batch,
 };
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
@@ -79,7 +79,7 @@ impl Filter {
             let kind = self.marker_kind(batch)?;
             txn_metadata.on_control_batch_read(&batch.header, kind);
         } else if !txn_metadata.on_batch_read(&batch.header) {
-            let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+            let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
             while let Some(record) = records.next() {
                 let record = record?;
                 if let Some(key) = record.key.filter(|_| record.offset >= from)
@@ -143,7 +143,7 @@ impl Filter {
 
     fn count(&mut self, batch: &BatchRef<'_>, map: &OffsetMap) -> Result<Counts, BatchError> {
         let mut counts = Counts::default();
-        let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+        let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
             counts.read += 1;
@@ -167,7 +167,7 @@ impl Filter {
         let fresh = || BatchBuilder::new(Compression::new(codec));
         let builder = self.builders[usize::from(codec.id())].get_or_insert_with(fresh);
         builder.replace(&batch.header, horizon_ms);
-        let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+        let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
             if should_retain_record(&batch.header, &record, map, self.now_ms) {
@@ -197,7 +197,7 @@ impl Filter {
     }
 
     fn marker_kind(&mut self, batch: &BatchRef<'_>) -> Result<MarkerKind, BatchError> {
-        let mut records = batch.records(&InflateLimits::default(), &mut self.scratch)?;
+        let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         let Some(record) = records.next() else { return Ok(MarkerKind::Removed) };
         Ok(match record?.key.and_then(ControlKey::parse).map(|key| key.kind) {
             Some(ControlType::Abort) => MarkerKind::Abort,
@@ -282,7 +282,7 @@ mod tests {
     fn records(batch: &[u8]) -> Vec<(i64, i64, Option<Vec<u8>>)> {
         let batch = BatchRef::first(batch).unwrap();
         let mut scratch = Scratch::new();
-        let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
         let mut found = Vec::new();
         while let Some(record) = records.next() {
             let record = record.unwrap();

@@ -25,7 +25,7 @@ mod offset_map;
 mod throttle;
 mod transactions;
 
-pub use cleaning::{Cleaned, Cleaning, Progress};
+pub use cleaning::{CleanerStats, Cleaning, Progress};
 pub(super) use filter::LastRecord;
 use klamm_config::TopicConfig;
 use thiserror::Error;

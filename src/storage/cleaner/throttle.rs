@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 /// The longest single delay, and so the longest time until a changed rate takes effect.
-const REST_MAX: Duration = Duration::from_secs(3_600);
+const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
 /// Shared by all concurrent cleanings.
 #[derive(Debug, Default)]
@@ -15,11 +15,11 @@ pub struct Throttle {
 
 impl Throttle {
     /// Records that `bytes` were read or written, and returns how long to sleep.
-    pub fn rest(&mut self, bytes: u64, bytes_per_second: f64, now: Duration) -> Duration {
+    pub fn delay_for(&mut self, bytes: u64, bytes_per_second: f64, now: Duration) -> Duration {
         let seconds = bytes as f64 / bytes_per_second.max(f64::MIN_POSITIVE);
-        let cost = Duration::try_from_secs_f64(seconds).unwrap_or(REST_MAX).min(REST_MAX);
+        let cost = Duration::try_from_secs_f64(seconds).unwrap_or(DELAY_MAX).min(DELAY_MAX);
         self.paid_at = self.paid_at.max(now).saturating_add(cost);
-        self.paid_at.saturating_sub(now).min(REST_MAX)
+        self.paid_at.saturating_sub(now).min(DELAY_MAX)
     }
 }
 
@@ -32,10 +32,10 @@ mod tests {
         let mut throttle = Throttle::default();
         let mut now = Duration::from_secs(50);
         for _ in 0..10 {
-            now += throttle.rest(1_000, 500.0, now);
+            now += throttle.delay_for(1_000, 500.0, now);
         }
         assert_eq!(now, Duration::from_secs(70));
-        assert_eq!(throttle.rest(1 << 40, f64::MAX, now), Duration::ZERO);
-        assert_eq!(Throttle::default().rest(u64::MAX, 0.1, now), REST_MAX);
+        assert_eq!(throttle.delay_for(1 << 40, f64::MAX, now), Duration::ZERO);
+        assert_eq!(Throttle::default().delay_for(u64::MAX, 0.1, now), DELAY_MAX);
     }
 }

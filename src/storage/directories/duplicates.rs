@@ -12,7 +12,7 @@ use crate::directory::PlannedLog;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::inspect::BatchScan;
-use crate::place::{Suffix, parse_file_name};
+use crate::log_files::{Suffix, parse_file_name};
 
 /// Returns `preferred`, unless `other` is the same log with more records. `topic_id` is the partition's current topic
 /// id.
@@ -36,12 +36,12 @@ pub(super) fn resolve(
         _ => (true, false),
     };
     let (kept, spare) = if keeps_preferred { (preferred, other) } else { (other, preferred) };
-    let (partition, served) = (kept.partition(), kept.folder().display());
+    let (partition, served) = (kept.partition(), kept.dir().display());
     if is_redundant {
-        warn!(%partition, "{} is deleted: {served} has all of its records", spare.folder().display());
+        warn!(%partition, "{} is deleted: {served} has all of its records", spare.dir().display());
         spare.rename_for_delete(unique, now_ms)?;
     } else {
-        let stray = spare.put_away_as_stray(unique)?;
+        let stray = spare.rename_as_stray(unique)?;
         error!(
             %partition,
             "the partition had two logs. {served} is served; the other has records that it lacks, and was renamed to \
@@ -60,10 +60,10 @@ struct Segments<'a> {
 
 impl<'a> Segments<'a> {
     fn of(log: &'a PlannedLog) -> Result<Self, StorageError> {
-        let (disk, folder) = (&*log.directory().home().disk, log.folder());
-        let entries = disk.list(folder).map_err(StorageError::io("list", folder))?;
+        let (disk, dir) = (&*log.directory().context().disk, log.dir());
+        let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
         let segment = |name: &str| match parse_file_name(name)? {
-            (base, Suffix::Log) => Some((base, folder.join(name))),
+            (base, Suffix::Log) => Some((base, dir.join(name))),
             _ => None,
         };
         let mut files: Vec<_> = entries.iter().filter_map(|entry| segment(&entry.name)).collect();

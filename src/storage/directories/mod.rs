@@ -18,7 +18,7 @@ use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, raise_open_files_limit};
 use super::error::StorageError;
 use super::log::Log;
-use super::offset_checkpoints::{Checkpoint, LogPoint};
+use super::offset_checkpoints::{Checkpoint, LogCheckpoint};
 use super::options::LogOptions;
 
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl LogDirectories {
     /// The log directory that contains `log`.
     #[must_use]
     pub fn of(&self, log: &Log) -> Option<&Arc<LogDirectory>> {
-        log.folder().parent().and_then(|path| self.at(path))
+        log.dir().parent().and_then(|path| self.at(path))
     }
 
     /// Checks that the directories belong to this node and cluster, and have distinct directory ids.
@@ -276,7 +276,7 @@ impl LogDirectories {
             );
             planned.push(log.move_to(target, &*self.disk, new_id())?);
         }
-        reserved.home().checkpoints.remove(&*reserved.home().disk)?;
+        reserved.context().checkpoints.remove(&*reserved.context().disk)?;
         Ok(planned)
     }
 
@@ -309,7 +309,7 @@ impl LogDirectories {
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
         match self.of(log) {
             Some(directory) => directory.delete_log(log, unique, now_ms),
-            None => Err(StorageError::Refused(format!("{} is in no log directory", log.folder().display()))),
+            None => Err(StorageError::Refused(format!("{} is in no log directory", log.dir().display()))),
         }
     }
 
@@ -322,15 +322,15 @@ impl LogDirectories {
     }
 
     /// Makes renames in the log directories durable. An I/O error takes the directory offline.
-    pub fn sync_names(&self) {
+    pub fn sync_entries(&self) {
         for directory in self.working_log_dirs() {
             // The guarded disk has already recorded and logged the failure.
-            let _ = directory.sync_names();
+            let _ = directory.sync_entries();
         }
     }
 
     /// Writes one checkpoint in every online directory. An I/O error takes the directory offline.
-    pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) {
+    pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) {
         for directory in self.working_log_dirs() {
             // The guarded disk has already recorded and logged the failure.
             let _ = directory.write_checkpoint(kind, points);
@@ -339,8 +339,8 @@ impl LogDirectories {
 
     /// The last step of a clean shutdown, after all logs are closed: writes the checkpoints and the clean shutdown
     /// files. Returns the number of clean directories.
-    pub fn finish_clean(&self, points: &[LogPoint], broker_epoch: i64) -> usize {
-        if self.directories.iter().any(|directory| !directory.home().disk.has_space(0)) {
+    pub fn finish_clean(&self, points: &[LogCheckpoint], broker_epoch: i64) -> usize {
+        if self.directories.iter().any(|directory| !directory.context().disk.has_space(0)) {
             // No reader is left, and a user who deleted data on a full disk needs the space now.
             self.tick(i64::MAX);
         }
@@ -357,11 +357,11 @@ impl LogDirectories {
     /// Removes deleted files and directories whose delay has passed. Returns when the next one is due.
     pub fn tick(&self, now_ms: i64) -> Option<i64> {
         for directory in &self.directories {
-            let home = directory.home();
-            if let Err(error) = home.deletions.remove_due(&*home.disk, now_ms) {
+            let context = directory.context();
+            if let Err(error) = context.deletions.remove_due(&*context.disk, now_ms) {
                 tracing::warn!(%error, "deleted files stay on disk until the next start");
             }
         }
-        self.directories.iter().filter_map(|directory| directory.home().deletions.next_due_ms()).min()
+        self.directories.iter().filter_map(|directory| directory.context().deletions.next_due_ms()).min()
     }
 }

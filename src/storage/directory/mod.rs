@@ -17,14 +17,14 @@ use super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     PARTITION_METADATA_FILE, parse_clean_shutdown, parse_partition_metadata, render_clean_shutdown,
 };
-use super::disk::{Disk, DiskLock, DiskSpace, LockError, create_folder_durably, read_small, replace_file};
+use super::disk::{Disk, DiskLock, DiskSpace, LockError, create_dir_durably, read_small, replace_file};
 use super::error::StorageError;
 use super::guard::{DirectoryHealth, GuardedDisk};
-use super::log::{Log, LogHome, folder_name_for_delete, folder_name_for_future, folder_name_for_stray};
-use super::offset_checkpoints::{Checkpoint, LogPoint, OffsetCheckpoints};
+use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, dir_name_for_stray};
+use super::log_files::{Suffix, parse_file_name};
+use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::place::{Suffix, parse_file_name};
-use super::reader::{FolderKind, PartitionFolder};
+use super::reader::{DirKind, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
 use super::reserved_space;
 
@@ -56,7 +56,7 @@ pub enum DirectoryError {
 /// Holds the directory's lock until it is dropped.
 pub struct LogDirectory {
     path: PathBuf,
-    home: LogHome,
+    context: LogDirContext,
     health: Arc<DirectoryHealth>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
@@ -77,7 +77,7 @@ impl LogDirectory {
     /// the lock file.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<Arc<Self>, DirectoryError> {
         // A path that is not a directory is a configuration error, not a disk failure.
-        create_folder_durably(&**disk, path).map_err(|error| match error.kind() {
+        create_dir_durably(&**disk, path).map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
                 StorageError::Refused(format!("{} is not a directory", path.display()))
             }
@@ -102,7 +102,7 @@ impl LogDirectory {
         }
         Ok(Arc::new(Self {
             path: path.to_owned(),
-            home: LogHome { checkpoints, ..LogHome::new(disk) },
+            context: LogDirContext { checkpoints, ..LogDirContext::new(disk) },
             health,
             meta: Mutex::new(meta),
             clean_broker_epoch: clean.map(|bytes| parse_clean_shutdown(&bytes)),
@@ -118,8 +118,8 @@ impl LogDirectory {
     }
 
     #[must_use]
-    pub fn home(&self) -> &LogHome {
-        &self.home
+    pub fn context(&self) -> &LogDirContext {
+        &self.context
     }
 
     #[must_use]
@@ -149,18 +149,18 @@ impl LogDirectory {
             return Ok(());
         }
         let mark = self.path.join(CLEAN_SHUTDOWN_FILE);
-        self.home.disk.remove_file(&mark).map_err(StorageError::io("remove", &mark))?;
-        self.home.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
+        self.context.disk.remove_file(&mark).map_err(StorageError::io("remove", &mark))?;
+        self.context.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
     /// Removes the `-delete` directories left by the last run, to free their space now.
     fn remove_deleted(&self) -> Result<(), StorageError> {
         let list = StorageError::io("list", &self.path);
-        for entry in self.home.disk.list(&self.path).map_err(list)? {
-            let folder = self.path.join(&entry.name);
-            let found = PartitionFolder::parse(&folder).filter(|_| entry.is_folder);
-            if found.is_some_and(|found| found.kind == FolderKind::Deleted) {
-                self.home.disk.remove_folder(&folder).map_err(StorageError::io("remove", &folder))?;
+        for entry in self.context.disk.list(&self.path).map_err(list)? {
+            let dir = self.path.join(&entry.name);
+            let found = PartitionDir::parse(&dir).filter(|_| entry.is_dir);
+            if found.is_some_and(|found| found.kind == DirKind::Deleted) {
+                self.context.disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir))?;
             }
         }
         Ok(())
@@ -168,7 +168,7 @@ impl LogDirectory {
 
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
         let path = self.path.join(META_PROPERTIES_FILE);
-        let written = replace_file(&*self.home.disk, &path, &meta.render());
+        let written = replace_file(&*self.context.disk, &path, &meta.render());
         written.map_err(StorageError::io("replace", &path))?;
         *self.meta.lock() = Some(meta);
         Ok(())
@@ -181,7 +181,7 @@ impl LogDirectory {
     }
 
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
-        self.home.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
+        self.context.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
     }
 
     #[must_use]
@@ -192,7 +192,7 @@ impl LogDirectory {
     /// The checkpointed offsets of a partition.
     #[must_use]
     pub fn hints(&self, partition: &TopicPartition) -> OpenHints {
-        let checkpointed = |kind| self.home.checkpoints.offset(kind, partition);
+        let checkpointed = |kind| self.context.checkpoints.offset(kind, partition);
         OpenHints {
             clean: self.clean_broker_epoch.is_some(),
             recovery_point: checkpointed(Checkpoint::RecoveryPoint).unwrap_or_default(),
@@ -206,35 +206,35 @@ impl LogDirectory {
     /// Lists the logs to open, including future logs. Queues `-delete` directories for removal, and skips the metadata
     /// log and stray partitions.
     pub fn plan(self: &Arc<Self>, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
-        let entries = self.home.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
+        let entries = self.context.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
         let mut planned = Vec::with_capacity(entries.len());
-        for entry in entries.into_iter().filter(|entry| entry.is_folder) {
-            let folder = self.path.join(&entry.name);
-            match PartitionFolder::parse(&folder) {
+        for entry in entries.into_iter().filter(|entry| entry.is_dir) {
+            let dir = self.path.join(&entry.name);
+            match PartitionDir::parse(&dir) {
                 Some(found) if found.partition.topic.as_str() == METADATA_TOPIC => {}
-                Some(PartitionFolder { partition, kind, .. })
-                    if matches!(kind, FolderKind::Current | FolderKind::Future) =>
+                Some(PartitionDir { partition, kind, .. })
+                    if matches!(kind, DirKind::Current | DirKind::Future) =>
                 {
-                    let is_future = kind == FolderKind::Future;
+                    let is_future = kind == DirKind::Future;
                     let (directory, topic_id) = (Arc::clone(self), Cell::default());
                     planned.push(PlannedLog {
                         directory,
-                        folder,
+                        dir,
                         partition,
                         is_future,
                         was_moved: false,
                         topic_id,
                     });
                 }
-                Some(PartitionFolder { kind: FolderKind::Deleted, .. }) => {
-                    self.home.deletions.add_folder(folder, now_ms);
+                Some(PartitionDir { kind: DirKind::Deleted, .. }) => {
+                    self.context.deletions.add_folder(dir, now_ms);
                 }
-                Some(PartitionFolder { kind: FolderKind::Stray, .. }) => tracing::warn!(
-                    directory = %folder.display(),
+                Some(PartitionDir { kind: DirKind::Stray, .. }) => tracing::warn!(
+                    directory = %dir.display(),
                     "stray partition directory is not served; 'klamm dump-segment' reads its records"
                 ),
                 _ => {
-                    tracing::warn!(directory = %folder.display(), "ignoring a directory that is not named <topic>-<partition>");
+                    tracing::warn!(directory = %dir.display(), "ignoring a directory that is not named <topic>-<partition>");
                 }
             }
         }
@@ -250,8 +250,8 @@ impl LogDirectory {
         options: LogOptions,
         now_ms: i64,
     ) -> Result<Log, StorageError> {
-        let folder = self.path.join(partition.to_string());
-        let log = Log::create(&self.home, &folder, partition, topic_id, options, now_ms)?;
+        let dir = self.path.join(partition.to_string());
+        let log = Log::create(&self.context, &dir, partition, topic_id, options, now_ms)?;
         self.partitions.fetch_add(1, Ordering::Relaxed);
         Ok(log)
     }
@@ -266,39 +266,40 @@ impl LogDirectory {
         unique: Uuid,
         now_ms: i64,
     ) -> Result<Log, StorageError> {
-        let name = folder_name_for_future(&partition, unique).ok_or_else(|| {
+        let name = dir_name_for_future(&partition, unique).ok_or_else(|| {
             StorageError::Refused(format!(
                 "{partition}: the topic's name is too long for the name of a future log directory"
             ))
         })?;
-        let log = Log::create(&self.home, &self.path.join(name), partition, Some(topic_id), options, now_ms)?;
+        let log =
+            Log::create(&self.context, &self.path.join(name), partition, Some(topic_id), options, now_ms)?;
         self.partitions.fetch_add(1, Ordering::Relaxed);
         Ok(log)
     }
 
     /// Renames the log's directory, and removes it after `file.delete.delay.ms`.
     pub fn delete_log(&self, log: &mut Log, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
-        let folder = log.rename_for_delete(unique)?;
+        let dir = log.rename_for_delete(unique)?;
         let delay_ms = log.options().file_delete_delay_ms;
-        self.home.deletions.add_folder(folder, now_ms.saturating_add(delay_ms));
+        self.context.deletions.add_folder(dir, now_ms.saturating_add(delay_ms));
         self.partitions.fetch_sub(1, Ordering::Relaxed);
         Ok(())
     }
 
     /// Replaces one checkpoint file. Entries of other log directories are ignored.
-    pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogPoint]) -> Result<(), StorageError> {
-        self.home.checkpoints.write(&*self.home.disk, kind, points)
+    pub fn write_checkpoint(&self, kind: Checkpoint, points: &[LogCheckpoint]) -> Result<(), StorageError> {
+        self.context.checkpoints.write(&*self.context.disk, kind, points)
     }
 
     /// Removes the stale checkpoint entries of logs that are about to be created, with one write instead of one per
     /// log.
     pub fn forget(&self, partitions: &[TopicPartition]) -> Result<(), StorageError> {
-        self.home.checkpoints.forget(&*self.home.disk, partitions)
+        self.context.checkpoints.forget(&*self.context.disk, partitions)
     }
 
     /// Makes renames in the directory durable.
-    pub fn sync_names(&self) -> Result<(), StorageError> {
-        self.home.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
+    pub fn sync_entries(&self) -> Result<(), StorageError> {
+        self.context.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
     /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
@@ -309,7 +310,7 @@ impl LogDirectory {
         }
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);
         let bytes = render_clean_shutdown(broker_epoch);
-        replace_file(&*self.home.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
+        replace_file(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
         Ok(true)
     }
 }
@@ -318,7 +319,7 @@ impl LogDirectory {
 #[derive(Debug)]
 pub struct PlannedLog {
     directory: Arc<LogDirectory>,
-    folder: PathBuf,
+    dir: PathBuf,
     partition: TopicPartition,
     is_future: bool,
     /// It was moved from another log directory, so this directory's clean shutdown file does not apply to it.
@@ -339,8 +340,8 @@ impl PlannedLog {
     }
 
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     /// Whether it is the target of an unfinished move between log directories.
@@ -351,18 +352,19 @@ impl PlannedLog {
 
     /// The topic id in `partition.metadata`, which distinguishes a stray partition from a topic of the same name.
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
-        let path = self.folder.join(PARTITION_METADATA_FILE);
-        let bytes = read_small(&*self.directory.home.disk, &path).map_err(StorageError::io("read", &path))?;
+        let path = self.dir.join(PARTITION_METADATA_FILE);
+        let bytes =
+            read_small(&*self.directory.context.disk, &path).map_err(StorageError::io("read", &path))?;
         self.topic_id.set(bytes.and_then(|bytes| parse_partition_metadata(&bytes).ok()));
         Ok(self.topic_id.get())
     }
 
     /// Whether every `.log` file is empty.
     pub fn is_untouched(&self) -> Result<bool, StorageError> {
-        let disk = &*self.directory.home.disk;
-        for entry in disk.list(&self.folder).map_err(StorageError::io("list", &self.folder))? {
+        let disk = &*self.directory.context.disk;
+        for entry in disk.list(&self.dir).map_err(StorageError::io("list", &self.dir))? {
             if let Some((_, Suffix::Log)) = parse_file_name(&entry.name) {
-                let path = self.folder.join(&entry.name);
+                let path = self.dir.join(&entry.name);
                 let stat = disk.stat(&path).map_err(StorageError::io("stat", &path))?;
                 if stat.is_some_and(|stat| stat.len > 0) {
                     return Ok(false);
@@ -376,7 +378,7 @@ impl PlannedLog {
         let hints = self.directory.hints(&self.partition);
         let hints =
             OpenHints { topic_id: self.topic_id.get(), clean: hints.clean && !self.was_moved, ..hints };
-        let opened = Log::open(&self.directory.home, &self.folder, self.partition, options, hints, now_ms)?;
+        let opened = Log::open(&self.directory.context, &self.dir, self.partition, options, hints, now_ms)?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         let (mut log, recovered) = opened;
         log.set_cleaner_point(hints.cleaner_point);
@@ -389,7 +391,7 @@ impl PlannedLog {
         let is_of_a_log = |name: &str| {
             parse_file_name(name).is_some() || [PARTITION_METADATA_FILE, LEADER_EPOCH_FILE].contains(&name)
         };
-        let entries = self.directory.home.disk.list(&self.folder);
+        let entries = self.directory.context.disk.list(&self.dir);
         entries.is_ok_and(|entries| !entries.iter().any(|entry| is_of_a_log(&entry.name)))
     }
 
@@ -401,22 +403,22 @@ impl PlannedLog {
 
     /// Renames the directory to `…-delete` and queues its removal.
     pub fn rename_for_delete(self, unique: Uuid, now_ms: i64) -> Result<(), StorageError> {
-        let target = self.rename_to(&folder_name_for_delete(&self.partition, unique))?;
-        self.directory.home.deletions.add_folder(target, now_ms);
+        let target = self.rename_to(&dir_name_for_delete(&self.partition, unique))?;
+        self.directory.context.deletions.add_folder(target, now_ms);
         Ok(())
     }
 
     /// Renames the directory to `…-stray`, for a partition that is not assigned to this broker under this topic id.
-    pub fn put_away_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
-        self.rename_to(&folder_name_for_stray(&self.partition, unique))
+    pub fn rename_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
+        self.rename_to(&dir_name_for_stray(&self.partition, unique))
     }
 
     fn rename_to(&self, name: &str) -> Result<PathBuf, StorageError> {
         let target = self.directory.path.join(name);
-        let renamed = self.directory.home.disk.rename(&self.folder, &target);
-        renamed.map_err(StorageError::io("rename", &self.folder))?;
+        let renamed = self.directory.context.disk.rename(&self.dir, &target);
+        renamed.map_err(StorageError::io("rename", &self.dir))?;
         // The old name must not reappear after a crash, next to a new log of the partition.
-        self.directory.sync_names()?;
+        self.directory.sync_entries()?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         self.directory.partitions.fetch_sub(1, Ordering::Relaxed);
         Ok(target)

@@ -13,7 +13,7 @@ use klamm_types::Uuid;
 use super::{LogDirectory, PlannedLog};
 use crate::disk::{Access, Disk};
 use crate::error::StorageError;
-use crate::log::folder_name_for_delete;
+use crate::log::dir_name_for_delete;
 
 const COPY_BYTES: usize = 64 << 10;
 
@@ -28,19 +28,19 @@ impl PlannedLog {
     ) -> Result<Self, StorageError> {
         let source = &self.directory;
         // Checkpoints come first, so that trimmed records do not reappear after a crash.
-        target.home.checkpoints.copy_entries(
-            &*target.home.disk,
-            &source.home.checkpoints,
+        target.context.checkpoints.copy_entries(
+            &*target.context.disk,
+            &source.context.checkpoints,
             &self.partition,
         )?;
-        let folder = target.path.join(self.partition.to_string());
-        let temporary = folder_name_for_delete(&self.partition, unique);
-        move_folder(disk, (&source.path, &self.folder), (&target.path, &folder), &temporary).map_err(|error| {
+        let dir = target.path.join(self.partition.to_string());
+        let temporary = dir_name_for_delete(&self.partition, unique);
+        move_dir(disk, (&source.path, &self.dir), (&target.path, &dir), &temporary).map_err(|error| {
             StorageError::Refused(format!(
                 "cannot move {} to {}: {error}. Partitions belong in log.dirs, not in metadata.log.dir; free disk space \
                 there and restart",
-                self.folder.display(),
-                folder.display()
+                self.dir.display(),
+                dir.display()
             ))
         })?;
         for count in [&source.unopened, &source.partitions] {
@@ -49,21 +49,21 @@ impl PlannedLog {
         for count in [&target.unopened, &target.partitions] {
             count.fetch_add(1, Ordering::Relaxed);
         }
-        Ok(Self { directory: Arc::clone(target), folder, was_moved: true, ..self })
+        Ok(Self { directory: Arc::clone(target), dir, was_moved: true, ..self })
     }
 
     pub(crate) fn size_bytes(&self) -> Result<u64, StorageError> {
-        let disk = &*self.directory.home.disk;
+        let disk = &*self.directory.context.disk;
         let mut bytes = 0;
-        for entry in disk.list(&self.folder).map_err(StorageError::io("list", &self.folder))? {
-            let path = self.folder.join(entry.name);
+        for entry in disk.list(&self.dir).map_err(StorageError::io("list", &self.dir))? {
+            let path = self.dir.join(entry.name);
             bytes += disk.stat(&path).map_err(StorageError::io("stat", &path))?.map_or(0, |stat| stat.len);
         }
         Ok(bytes)
     }
 }
 
-fn move_folder(
+fn move_dir(
     disk: &dyn Disk,
     (source, from): (&Path, &Path),
     (target, to): (&Path, &Path),
@@ -75,22 +75,22 @@ fn move_folder(
         Err(error) => return Err(error),
     }
     let (copy, original) = (target.join(temporary), source.join(temporary));
-    copy_folder(disk, from, &copy).inspect_err(|_| {
+    copy_dir(disk, from, &copy).inspect_err(|_| {
         // If this fails, the next startup removes it.
-        let _ = disk.remove_folder(&copy);
+        let _ = disk.remove_dir(&copy);
     })?;
     disk.rename(&copy, to)?;
     disk.sync_dir(target)?;
     disk.rename(from, &original)?;
     disk.sync_dir(source)?;
-    disk.remove_folder(&original)
+    disk.remove_dir(&original)
 }
 
 /// The copy is durable when this returns.
-fn copy_folder(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
-    disk.create_folder(to)?;
+fn copy_dir(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    disk.create_dir(to)?;
     for entry in disk.list(from)? {
-        let copy = if entry.is_folder { copy_folder } else { copy_file };
+        let copy = if entry.is_dir { copy_dir } else { copy_file };
         copy(disk, &from.join(&entry.name), &to.join(&entry.name))?;
     }
     disk.sync_dir(to)

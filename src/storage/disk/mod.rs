@@ -54,7 +54,7 @@ pub struct DirectoryEntry {
     /// Names that are not UTF-8 are not listed: Kafka writes none.
     pub name: String,
     /// Also true for a symbolic link to a directory.
-    pub is_folder: bool,
+    pub is_dir: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,19 +76,19 @@ pub struct DiskSpace {
 pub trait Disk: Send + Sync + fmt::Debug {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
     /// The entries of a directory, unordered.
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>>;
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>>;
     /// `None` if the path does not exist.
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>>;
     /// Also creates the parents. Succeeds if the directory exists.
-    fn create_folder(&self, path: &Path) -> io::Result<()>;
+    fn create_dir(&self, path: &Path) -> io::Result<()>;
     /// Replaces `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Succeeds if the file is missing.
     fn remove_file(&self, path: &Path) -> io::Result<()>;
     /// Removes recursively. Succeeds if the directory is missing.
-    fn remove_folder(&self, path: &Path) -> io::Result<()>;
+    fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes created, renamed and removed entries of the directory durable.
-    fn sync_dir(&self, folder: &Path) -> io::Result<()>;
+    fn sync_dir(&self, dir: &Path) -> io::Result<()>;
     /// Takes a whole-file fcntl lock, like Java's `FileChannel.tryLock`. Creates the file if it is missing.
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError>;
     /// Whether another process holds the lock of [`Disk::lock`]. Neither locks nor creates anything.
@@ -99,7 +99,7 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn is_special(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace>;
+    fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
     /// Whether `bytes` of records may be written. Some space is reserved for the node's own files.
     fn has_space(&self, _bytes: u64) -> bool {
         true
@@ -288,15 +288,15 @@ impl Disk for RealDisk {
         Ok(Arc::new(RealFile { file, kind, stats: Arc::clone(&self.stats) }))
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
         let mut entries = Vec::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(dir)? {
             let entry = entry?;
             if let Ok(name) = entry.file_name().into_string() {
                 let kind = entry.file_type()?;
-                let leads_to_folder =
+                let leads_to_dir =
                     || kind.is_symlink() && fs::metadata(entry.path()).is_ok_and(|target| target.is_dir());
-                entries.push(DirectoryEntry { name, is_folder: kind.is_dir() || leads_to_folder() });
+                entries.push(DirectoryEntry { name, is_dir: kind.is_dir() || leads_to_dir() });
             }
         }
         Ok(entries)
@@ -314,8 +314,8 @@ impl Disk for RealDisk {
         }
     }
 
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
-        owner::create_folder(path, self.locks.owner_for(path))
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        owner::create_dir(path, self.locks.owner_for(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -326,12 +326,12 @@ impl Disk for RealDisk {
         absent_is_fine(fs::remove_file(path))
     }
 
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
         absent_is_fine(fs::remove_dir_all(path))
     }
 
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        fs::File::open(folder)?.sync_all()
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        fs::File::open(dir)?.sync_all()
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -350,8 +350,8 @@ impl Disk for RealDisk {
         }
     }
 
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        let found = nix::sys::statvfs::statvfs(folder)?;
+    fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
+        let found = nix::sys::statvfs::statvfs(dir)?;
         let unit = found.fragment_size() as u64;
         Ok(DiskSpace {
             total_bytes: unit.saturating_mul(found.blocks() as u64),
@@ -473,16 +473,16 @@ pub fn return_large_allocations() {
 }
 
 /// Creates a directory and its parents, and syncs the new entries.
-pub fn create_folder_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+pub fn create_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
     let mut made = Vec::new();
-    for folder in path.ancestors().filter(|folder| !folder.as_os_str().is_empty()) {
-        if disk.stat(folder)?.is_some() {
+    for dir in path.ancestors().filter(|dir| !dir.as_os_str().is_empty()) {
+        if disk.stat(dir)?.is_some() {
             break;
         }
-        made.push(folder);
+        made.push(dir);
     }
-    disk.create_folder(path)?;
-    for above in made.iter().filter_map(|folder| folder.parent()) {
+    disk.create_dir(path)?;
+    for above in made.iter().filter_map(|dir| dir.parent()) {
         disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
     }
     Ok(())
@@ -513,7 +513,7 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()
     file.sync()?;
     disk.rename(&temporary, path)?;
     match path.parent() {
-        Some(folder) => disk.sync_dir(folder),
+        Some(dir) => disk.sync_dir(dir),
         None => Ok(()),
     }
 }

@@ -53,17 +53,15 @@ pub(super) fn open_or_create(
 }
 
 /// Creates a directory and its parents for `owner`. Succeeds if it exists.
-pub(super) fn create_folder(path: &Path, owner: Option<Owner>) -> io::Result<()> {
+pub(super) fn create_dir(path: &Path, owner: Option<Owner>) -> io::Result<()> {
     let Some(owner) = owner else { return fs::create_dir_all(path) };
     let missing: Vec<&Path> =
         path.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists()).collect();
     fs::create_dir_all(path)?;
-    for folder in missing {
-        let opened = fs::OpenOptions::new()
-            .read(true)
-            .custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW)
-            .open(folder)?;
-        owner.give(&opened, folder);
+    for dir in missing {
+        let opened =
+            fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW).open(dir)?;
+        owner.give(&opened, dir);
     }
     Ok(())
 }

@@ -8,8 +8,8 @@ use super::*;
 
 #[test]
 fn a_lock_is_refused_while_another_holds_it() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(".lock");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(".lock");
     let disk = RealDisk::new();
     let held = disk.lock(&path).unwrap();
     assert!(matches!(disk.lock(&path), Err(LockError::Held { .. })));
@@ -19,8 +19,8 @@ fn a_lock_is_refused_while_another_holds_it() {
 
 #[test]
 fn a_released_lock_is_free_even_while_processes_are_spawned() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join(".lock");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join(".lock");
     let disk = RealDisk::new();
     let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -37,9 +37,9 @@ fn a_released_lock_is_free_even_while_processes_are_spawned() {
 
 #[test]
 fn pieces_are_written_one_after_another_and_counted_by_kind() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::new();
-    let file = disk.open(&folder.path().join("0.log"), Access::Create).unwrap();
+    let file = disk.open(&dir.path().join("0.log"), Access::Create).unwrap();
     file.write_at(&mut [IoSlice::new(b"ab"), IoSlice::new(b""), IoSlice::new(b"cd")], 3).unwrap();
     let mut buffer = [9; 10];
     assert_eq!(file.read_at(&mut buffer, 0).unwrap(), 7);
@@ -52,9 +52,9 @@ fn pieces_are_written_one_after_another_and_counted_by_kind() {
 
 #[test]
 fn a_region_outlives_the_name_of_its_file() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::new();
-    let path = folder.path().join("0.log");
+    let path = dir.path().join("0.log");
     let file = disk.open(&path, Access::Create).unwrap();
     file.write_at(&mut [IoSlice::new(b"0123456789")], 0).unwrap();
     let region = file.region(2, 3).unwrap();
@@ -66,12 +66,12 @@ fn a_region_outlives_the_name_of_its_file() {
 
 #[test]
 fn a_replaced_file_holds_all_of_the_new_bytes() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let disk = RealDisk::new();
-    let path = folder.path().join("checkpoint");
+    let path = dir.path().join("checkpoint");
     assert_eq!(read_small(&*disk, &path).unwrap(), None);
     replace_file(&*disk, &path, b"a long first version").unwrap();
     replace_file(&*disk, &path, b"short").unwrap();
     assert_eq!(read_small(&*disk, &path).unwrap().as_deref(), Some(&b"short"[..]));
-    assert_eq!(disk.list(folder.path()).unwrap().len(), 1);
+    assert_eq!(disk.list(dir.path()).unwrap().len(), 1);
 }

@@ -7,7 +7,7 @@ use super::super::checkpoint::{
     LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, SOCKET_FILE,
 };
 use crate::kept::KEPT_SUFFIX;
-use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX};
+use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX};
 
 /// The digits before a suffix.
 const OFFSET_DIGITS: usize = 20;
@@ -100,7 +100,7 @@ impl Content {
 
     /// Orders a partition's files segment by segment, then the rest.
     #[must_use]
-    pub fn place(self) -> (bool, Offset, Self) {
+    pub fn sort_key(self) -> (bool, Offset, Self) {
         match self {
             Self::Log(offset)
             | Self::OffsetIndex(offset)
@@ -152,7 +152,7 @@ mod tests {
     fn files_sort_segment_by_segment() {
         let mut names = ["leader-epoch-checkpoint", "00000000000000000010.log", "00000000000000000010.index"]
             .map(|name| Content::of(name).unwrap());
-        names.sort_by_key(|content| content.place());
+        names.sort_by_key(|content| content.sort_key());
         assert_eq!(
             names,
             [Content::Log(Offset(10)), Content::OffsetIndex(Offset(10)), Content::LeaderEpochs]

@@ -204,8 +204,8 @@ mod tests {
     use super::*;
 
     fn written(bytes: &[u8], see: impl FnOnce(&dyn Disk, &Path)) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("index");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("index");
         let disk = RealDisk::new();
         disk.open(&path, Access::Create).unwrap().write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
         see(&*disk, &path);

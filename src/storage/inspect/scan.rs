@@ -174,8 +174,8 @@ mod tests {
     }
 
     fn scan(bytes: &[u8], see: impl FnOnce(&mut BatchScan)) {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("0.log");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("0.log");
         RealDisk::new()
             .open(&path, Access::Create)
             .unwrap()

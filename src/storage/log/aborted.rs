@@ -14,7 +14,7 @@ use klamm_types::{Offset, ProducerId};
 use super::Log;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::recovery::visit_batches;
 use crate::transaction_index::AbortedTransaction;
 
@@ -163,6 +163,6 @@ impl Log {
         );
         let file =
             self.location.file(self.segments[self.segment_slot(marker)].base, Suffix::TransactionIndex);
-        Damage::new(DamageKind::Corrupt, &self.location.folder, offset..offset, why).in_file(file)
+        Damage::new(DamageKind::Corrupt, &self.location.dir, offset..offset, why).in_file(file)
     }
 }

@@ -95,7 +95,7 @@ impl Log {
         }
         let is_record = matches!(origin, AppendOrigin::Client | AppendOrigin::Coordinator);
         if is_record && !self.location.disk.has_space(bytes.len() as u64) {
-            return Err(AppendError::NoRoom);
+            return Err(AppendError::DiskFull);
         }
         self.assign_epoch_start(epoch, self.log_end_offset);
         let rolled = self.maybe_roll(&incoming, now_ms)?;
@@ -267,8 +267,7 @@ impl Log {
 
     fn assign_epochs(&mut self, batches: &[PendingBatch<'_>]) {
         for PendingBatch { header, .. } in batches {
-            self.has_unwritten_epoch |=
-                self.epochs.assign_if_younger(header.leader_epoch, header.base_offset);
+            self.has_unwritten_epoch |= self.epochs.assign_if_newer(header.leader_epoch, header.base_offset);
         }
     }
 
@@ -316,7 +315,7 @@ impl Log {
         // A segment's directory entry must be durable before the next one's, so that a power failure leaves a prefix of
         // the log.
         if self.has_unsynced_dir_changes() {
-            self.sync_folder()?;
+            self.sync_dir()?;
         }
         self.segments[slot].seal(&self.location)?;
         if self.flushed_offset >= self.log_end_offset {
@@ -324,7 +323,7 @@ impl Log {
             let mut files = Vec::with_capacity(4);
             self.segments[slot].files_to_sync(&self.location, true, &mut files)?;
             for file in files {
-                file.sync().map_err(StorageError::io("sync a file of", &self.location.folder))?;
+                file.sync().map_err(StorageError::io("sync a file of", &self.location.dir))?;
             }
         } else {
             self.unsynced_indexes.push(self.segments[slot].base);
@@ -373,7 +372,7 @@ impl Log {
             }
         }
         self.unflushed_since_ms.get_or_insert(now_ms);
-        self.spare_files();
+        self.limit_open_files();
         let must_flush = self.is_flush_due_by_count();
         self.needs_flush |= must_flush;
         Ok(Appended {

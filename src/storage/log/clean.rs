@@ -10,7 +10,7 @@ use super::Log;
 use crate::cleaner::{CompactionRules, LastRecord};
 use crate::disk::Access;
 use crate::error::StorageError;
-use crate::place::{LogLocation, Suffix};
+use crate::log_files::{LogLocation, Suffix};
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
 
@@ -243,7 +243,7 @@ impl Log {
             }
             self.rename_all(replacement, &self.location.cleaned(), &self.location.swap())?;
         }
-        self.sync_folder()?;
+        self.sync_dir()?;
         let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
         for segment in old {
             if new.iter().any(|replacement| replacement.base == segment.base) {
@@ -253,7 +253,7 @@ impl Log {
                 self.deletions.add_segment(&self.location, segment.base, due_ms)?;
             }
         }
-        self.sync_folder()?;
+        self.sync_dir()?;
         for replacement in new {
             self.rename_all(replacement, &self.location.swap(), &self.location)?;
         }

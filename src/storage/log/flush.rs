@@ -13,8 +13,8 @@ use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
+use crate::log_files::{LogLocation, Suffix};
 use crate::offset_checkpoints::Generation;
-use crate::place::{LogLocation, Suffix};
 
 /// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
 /// directory is renamed, because the ticket writes the leader epoch checkpoint by path.
@@ -47,11 +47,11 @@ impl FlushTicket {
 
     /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
-        let folder = &self.location.folder;
+        let dir = &self.location.dir;
         for file in &self.files {
-            file.sync().map_err(StorageError::io("sync a file of", folder))?;
+            file.sync().map_err(StorageError::io("sync a file of", dir))?;
         }
-        if let Some(directory) = folder.parent().filter(|_| self.needs_parent_sync) {
+        if let Some(directory) = dir.parent().filter(|_| self.needs_parent_sync) {
             self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         }
         if let Some(epochs) = &self.epochs {
@@ -59,7 +59,7 @@ impl FlushTicket {
             return epochs.store(&self.location);
         }
         if self.needs_dir_sync {
-            self.location.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
+            self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         }
         Ok(())
     }
@@ -117,9 +117,9 @@ impl Log {
     }
 
     /// Makes the entries of the partition's directory durable.
-    pub(super) fn sync_folder(&mut self) -> Result<(), StorageError> {
-        let folder = &self.location.folder;
-        self.location.disk.sync_dir(folder).map_err(StorageError::io("sync", folder))?;
+    pub(super) fn sync_dir(&mut self) -> Result<(), StorageError> {
+        let dir = &self.location.dir;
+        self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         self.dir_changes_synced = self.dir_changes;
         Ok(())
     }

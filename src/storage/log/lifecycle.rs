@@ -15,26 +15,26 @@ use crate::deletions::DeletionQueue;
 use crate::disk::{Access, Disk};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
+use crate::log_files::LogLocation;
 use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
 use crate::options::LogOptions;
-use crate::place::LogLocation;
 use crate::producer_state::ProducerStateManager;
 use crate::recovery::{self, OpenHints, Recovered};
 use crate::segment::Segment;
 
 /// NAME_MAX.
-const FOLDER_NAME_MAX: usize = 255;
+const DIR_NAME_MAX: usize = 255;
 
 /// What all logs of one log directory share.
 #[derive(Debug, Clone)]
-pub struct LogHome {
+pub struct LogDirContext {
     /// The guarded disk: its first failed write takes all of the logs offline.
     pub disk: Arc<dyn Disk>,
     pub deletions: Arc<DeletionQueue>,
     pub checkpoints: Arc<OffsetCheckpoints>,
 }
 
-impl LogHome {
+impl LogDirContext {
     /// A context outside any log directory, with its own deletion queue and no checkpoints.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>) -> Self {
@@ -46,24 +46,24 @@ impl Log {
     /// Creates an empty log, with `partition.metadata` if a topic id is given. Fails with `Exists` if the directory is
     /// not empty.
     pub fn create(
-        home: &LogHome,
-        folder: &Path,
+        context: &LogDirContext,
+        dir: &Path,
         partition: TopicPartition,
         topic_id: Option<Uuid>,
         options: LogOptions,
         now_ms: i64,
     ) -> Result<Self, StorageError> {
-        let disk = &home.disk;
-        if disk.stat(folder).map_err(StorageError::io("stat", folder))?.is_some() {
-            let entries = disk.list(folder).map_err(StorageError::io("list", folder))?;
+        let disk = &context.disk;
+        if disk.stat(dir).map_err(StorageError::io("stat", dir))?.is_some() {
+            let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
             if !entries.is_empty() {
-                return Err(StorageError::Exists { path: folder.to_owned() });
+                return Err(StorageError::Exists { path: dir.to_owned() });
             }
         }
-        log_missing_folder(home, folder, &partition);
-        home.checkpoints.forget(&**disk, slice::from_ref(&partition))?;
-        disk.create_folder(folder).map_err(StorageError::io("create", folder))?;
-        let location = LogLocation::new(Arc::clone(disk), folder, &options);
+        log_missing_dir(context, dir, &partition);
+        context.checkpoints.forget(&**disk, slice::from_ref(&partition))?;
+        disk.create_dir(dir).map_err(StorageError::io("create", dir))?;
+        let location = LogLocation::new(Arc::clone(disk), dir, &options);
         let preallocated_len = options.preallocate.then_some(options.segment_bytes);
         let jitter_ms = options.random_jitter_ms();
         let segment = Segment::create(&location, Offset::ZERO, jitter_ms, preallocated_len, now_ms)?;
@@ -82,8 +82,8 @@ impl Log {
             epochs: LeaderEpochs::default(),
             has_unstored_epochs: false,
             has_unwritten_epoch: false,
-            deletions: Arc::clone(&home.deletions),
-            checkpoints: Arc::clone(&home.checkpoints),
+            deletions: Arc::clone(&context.deletions),
+            checkpoints: Arc::clone(&context.checkpoints),
             generation: Generation::default(),
             dir_changes: 1,
             dir_changes_synced: 0,
@@ -112,15 +112,15 @@ impl Log {
     /// # Errors
     /// An I/O error, or corruption that recovery may not repair.
     pub fn open(
-        home: &LogHome,
-        folder: &Path,
+        context: &LogDirContext,
+        dir: &Path,
         partition: TopicPartition,
         options: LogOptions,
         hints: OpenHints,
         now_ms: i64,
     ) -> Result<(Self, Recovered), StorageError> {
-        let location = LogLocation::new(Arc::clone(&home.disk), folder, &options);
-        let loaded = recovery::load(&location, &home.deletions, &options, &hints, now_ms)?;
+        let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
+        let loaded = recovery::load(&location, &context.deletions, &options, &hints, now_ms)?;
         // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
@@ -139,8 +139,8 @@ impl Log {
             epochs: loaded.epochs,
             has_unstored_epochs: false,
             has_unwritten_epoch: false,
-            deletions: Arc::clone(&home.deletions),
-            checkpoints: Arc::clone(&home.checkpoints),
+            deletions: Arc::clone(&context.deletions),
+            checkpoints: Arc::clone(&context.checkpoints),
             generation: Generation::default(),
             // A log that was never written, or was just recovered, may have unsynced directory entries.
             dir_changes: 1,
@@ -179,7 +179,7 @@ impl Log {
     }
 
     /// Closes this log's files if too many are open. They are reopened on demand.
-    pub fn spare_files(&mut self) {
+    pub fn limit_open_files(&mut self) {
         if self.location.disk.is_near_open_files_limit() {
             self.close_files();
         }
@@ -190,9 +190,9 @@ impl Log {
         match self.topic_id {
             Some(there) if there == topic_id => return Ok(()),
             Some(there) => {
-                let folder = self.location.folder.display();
+                let dir = self.location.dir.display();
                 return Err(StorageError::Refused(format!(
-                    "{folder} belongs to topic id {there}, not {topic_id}"
+                    "{dir} belongs to topic id {there}, not {topic_id}"
                 )));
             }
             None => {}
@@ -239,47 +239,47 @@ impl Log {
     /// held by readers stay valid.
     pub fn rename_for_delete(&mut self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.generation.advance();
-        self.rename_folder(&folder_name_for_delete(&self.partition, unique))
+        self.rename_dir(&dir_name_for_delete(&self.partition, unique))
     }
 
-    pub(super) fn rename_folder(&mut self, name: &str) -> Result<PathBuf, StorageError> {
+    pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
         let target = self.directory().join(name);
-        let from = self.location.folder.clone();
+        let from = self.location.dir.clone();
         self.location.disk.rename(&from, &target).map_err(StorageError::io("rename", &from))?;
-        self.location.folder.clone_from(&target);
+        self.location.dir.clone_from(&target);
         Ok(target)
     }
 }
 
 /// Logs an error if the new log replaces one that had records. The checkpoint entries of a deleted topic are removed
 /// before its name is reused, so they do not trigger this.
-fn log_missing_folder(home: &LogHome, folder: &Path, partition: &TopicPartition) {
-    let checkpointed = |kind| home.checkpoints.offset(kind, partition).unwrap_or_default();
+fn log_missing_dir(context: &LogDirContext, dir: &Path, partition: &TopicPartition) {
+    let checkpointed = |kind| context.checkpoints.offset(kind, partition).unwrap_or_default();
     let lost = checkpointed(Checkpoint::LogStartOffset)..checkpointed(Checkpoint::RecoveryPoint);
-    if !lost.is_empty() && folder.ends_with(partition.to_string()) {
+    if !lost.is_empty() && dir.ends_with(partition.to_string()) {
         let why = "the partition's directory is missing and was replaced by an empty log";
-        tracing::error!("{}", Damage::new(DamageKind::Missing, folder, lost, why));
+        tracing::error!("{}", Damage::new(DamageKind::Missing, dir, lost, why));
     }
 }
 
 /// `<topic>-<partition>.<32 hexadecimal digits>-delete`, with the topic name shortened if needed.
 #[must_use]
-pub fn folder_name_for_delete(partition: &TopicPartition, unique: Uuid) -> String {
-    capped_folder_name(partition, unique, "-delete")
+pub fn dir_name_for_delete(partition: &TopicPartition, unique: Uuid) -> String {
+    capped_dir_name(partition, unique, "-delete")
 }
 
-/// As [`folder_name_for_delete`], with `-stray`.
+/// As [`dir_name_for_delete`], with `-stray`.
 #[must_use]
-pub fn folder_name_for_stray(partition: &TopicPartition, unique: Uuid) -> String {
-    capped_folder_name(partition, unique, "-stray")
+pub fn dir_name_for_stray(partition: &TopicPartition, unique: Uuid) -> String {
+    capped_dir_name(partition, unique, "-stray")
 }
 
-pub(super) fn capped_folder_name(partition: &TopicPartition, unique: Uuid, suffix: &str) -> String {
+pub(super) fn capped_dir_name(partition: &TopicPartition, unique: Uuid, suffix: &str) -> String {
     let digits: String = unique.0.iter().map(|byte| format!("{byte:02x}")).collect();
     let tail = format!("-{}.{digits}{suffix}", partition.partition);
     let topic = partition.topic.as_str();
-    let kept = topic.len().min(FOLDER_NAME_MAX - tail.len());
+    let kept = topic.len().min(DIR_NAME_MAX - tail.len());
     format!("{}{tail}", &topic[..kept])
 }
 
@@ -294,9 +294,9 @@ mod tests {
         let unique = Uuid([0xab; 16]);
         let short = TopicPartition::new(TopicName::new("t").unwrap(), 3);
         let hex = "ab".repeat(16);
-        assert_eq!(folder_name_for_delete(&short, unique), format!("t-3.{hex}-delete"));
+        assert_eq!(dir_name_for_delete(&short, unique), format!("t-3.{hex}-delete"));
         let long = TopicPartition::new(TopicName::new(&"x".repeat(249)).unwrap(), i32::MAX);
-        for name in [folder_name_for_delete(&long, unique), folder_name_for_stray(&long, unique)] {
+        for name in [dir_name_for_delete(&long, unique), dir_name_for_stray(&long, unique)] {
             assert_eq!(name.len(), 255);
             assert!(name.starts_with("xxx") && name.contains(&hex));
         }

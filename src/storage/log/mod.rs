@@ -32,18 +32,18 @@ pub use clean::Dirtiness;
 pub(super) use clean::{Replacement, SourceSegment};
 pub use flush::FlushTicket;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
-pub use lifecycle::{LogHome, folder_name_for_delete, folder_name_for_stray};
+pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
 pub use read::{ReadSlice, ReadStart};
-pub use relocate::{CopyChunk, folder_name_for_future};
+pub use relocate::{CopyChunk, dir_name_for_future};
 pub use retention::Deleted;
 
 use super::deletions::DeletionQueue;
 use super::disk::Disk;
 use super::error::StorageError;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
+use super::log_files::LogLocation;
 use super::offset_checkpoints::{Generation, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::place::LogLocation;
 use super::producer_state::{ActiveProducer, ProducerStateManager};
 use super::segment::Segment;
 
@@ -107,15 +107,15 @@ impl Log {
 
     /// The partition's directory.
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.location.folder
+    pub fn dir(&self) -> &Path {
+        &self.location.dir
     }
 
     /// The log directory that contains the partition's directory.
     #[must_use]
     pub fn directory(&self) -> Arc<PathBuf> {
         let shared = self.checkpoints.directory();
-        match self.location.folder.parent() {
+        match self.location.dir.parent() {
             Some(parent) if parent != shared.as_path() => Arc::new(parent.to_owned()),
             _ => Arc::clone(shared),
         }
@@ -288,7 +288,7 @@ mod tests {
 
     use super::*;
     use crate::disk::RealDisk;
-    use crate::{AppendOrigin, LogHome, OpenHints};
+    use crate::{AppendOrigin, LogDirContext, OpenHints};
 
     #[test]
     fn an_idle_partition_costs_less_than_two_kib() {
@@ -308,50 +308,50 @@ mod tests {
 
     #[test]
     fn a_log_that_was_recovered_or_closed_holds_no_file_open() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::new();
-        let home = LogHome::new(disk.clone());
-        let (path, id) = (folder.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
-        let mut log = Log::create(&home, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
+        let context = LogDirContext::new(disk.clone());
+        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let mut log = Log::create(&context, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
         append(&mut log);
         assert_eq!(disk.stats().open_files(), 3);
         drop(log);
         let unclean = OpenHints::default();
         let (mut log, recovered) =
-            Log::open(&home, &path, id.clone(), LogOptions::default(), unclean, 0).unwrap();
+            Log::open(&context, &path, id.clone(), LogOptions::default(), unclean, 0).unwrap();
         assert_eq!((recovered.segments_checked, disk.stats().open_files()), (1, 0));
         append(&mut log);
         log.close_clean().unwrap();
         assert_eq!(disk.stats().open_files(), 0);
         let clean = OpenHints { clean: true, recovery_point: Offset(2), ..OpenHints::default() };
-        let (log, recovered) = Log::open(&home, &path, id, LogOptions::default(), clean, 0).unwrap();
+        let (log, recovered) = Log::open(&context, &path, id, LogOptions::default(), clean, 0).unwrap();
         assert_eq!((recovered.segments_checked, log.log_end_offset()), (0, Offset(2)));
     }
 
     #[test]
     fn a_log_that_lost_its_only_batch_keeps_no_index_of_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let home = LogHome::new(RealDisk::new());
-        let (path, id) = (folder.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
-        let mut log = Log::create(&home, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let context = LogDirContext::new(RealDisk::new());
+        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let mut log = Log::create(&context, &path, id.clone(), None, LogOptions::default(), 0).unwrap();
         append(&mut log);
         drop(log);
         let len = |ending: &str| std::fs::metadata(path.join(format!("{:020}.{ending}", 0))).unwrap().len();
         assert!(len("index") > 0 && len("timeindex") > 0, "room for entries to come");
         std::fs::File::create(path.join(format!("{:020}.log", 0))).unwrap();
         let unclean = OpenHints::default();
-        let (mut log, _) = Log::open(&home, &path, id, LogOptions::default(), unclean, 0).unwrap();
+        let (mut log, _) = Log::open(&context, &path, id, LogOptions::default(), unclean, 0).unwrap();
         log.close_clean().unwrap();
         assert_eq!((len("log"), len("index"), len("timeindex")), (0, 0, 0));
     }
 
     #[test]
     fn files_are_closed_after_use_where_too_many_are_open() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let disk = RealDisk::with_files_max(3);
-        let home = LogHome::new(disk.clone());
-        let (path, id) = (folder.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
-        let mut log = Log::create(&home, &path, id, None, LogOptions::default(), 0).unwrap();
+        let context = LogDirContext::new(disk.clone());
+        let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+        let mut log = Log::create(&context, &path, id, None, LogOptions::default(), 0).unwrap();
         for count in 1..4 {
             append(&mut log);
             assert_eq!((log.log_end_offset(), disk.stats().open_files()), (Offset(count), 0));

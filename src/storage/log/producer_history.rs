@@ -11,7 +11,7 @@ use klamm_types::Offset;
 
 use super::Log;
 use crate::error::StorageError;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::producer_state::{BATCHES_MAX, BatchMetadata, Duplicate};
 use crate::scan::SCAN_WINDOW;
 

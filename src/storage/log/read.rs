@@ -136,7 +136,7 @@ impl Log {
         let is_compacted = self.options.compact || self.cleaner_point.is_some();
         if !is_compacted && !self.segments[slot].has_logged_gap.replace(true) {
             let why = "a reader skips a gap in a log that was never compacted";
-            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.folder, gap, why));
+            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.dir, gap, why));
         }
     }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use super::Log;
-use super::lifecycle::capped_folder_name;
+use super::lifecycle::capped_dir_name;
 use crate::error::{AppendError, ReadError, StorageError};
 
 /// Higher than every epoch in a log.
@@ -18,8 +18,8 @@ const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
 /// `<topic>-<partition>.<32 hexadecimal digits>-future`; `None` if that is too long. The topic name cannot be
 /// shortened, because startup parses it from the name.
 #[must_use]
-pub fn folder_name_for_future(partition: &TopicPartition, unique: Uuid) -> Option<String> {
-    let name = capped_folder_name(partition, unique, "-future");
+pub fn dir_name_for_future(partition: &TopicPartition, unique: Uuid) -> Option<String> {
+    let name = capped_dir_name(partition, unique, "-future");
     name.starts_with(&partition.to_string()).then_some(name)
 }
 
@@ -45,14 +45,13 @@ impl Log {
             Ok(slice) => slice,
             Err(ReadError::Storage(error)) => return Err(error),
             Err(error @ (ReadError::OutOfRange { .. } | ReadError::NotLocal { .. })) => {
-                return Err(StorageError::corrupt(&self.location.folder, error.to_string()));
+                return Err(StorageError::corrupt(&self.location.dir, error.to_string()));
             }
         };
         if slice.region.is_empty() {
             return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end });
         }
-        let bytes =
-            slice.region.read().map_err(StorageError::io("read a segment of", &self.location.folder))?;
+        let bytes = slice.region.read().map_err(StorageError::io("read a segment of", &self.location.dir))?;
         Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end })
     }
 
@@ -73,7 +72,7 @@ impl Log {
         let appended = match self.append_as_follower(&copy_chunk.bytes, ANY_EPOCH, now_ms) {
             Ok(appended) => appended,
             Err(AppendError::Storage(error)) => return Err(error),
-            Err(error) => return Err(StorageError::corrupt(&self.location.folder, error.to_string())),
+            Err(error) => return Err(StorageError::corrupt(&self.location.dir, error.to_string())),
         };
         Ok((appended.size, (copy_chunk.end - self.log_end_offset).max(0)))
     }
@@ -96,11 +95,11 @@ impl Log {
 
     /// Durably renames the directory to the partition's name. After an error, it may have either name.
     pub fn become_current(&mut self) -> Result<PathBuf, StorageError> {
-        let folder = self.rename_folder(&self.partition.to_string())?;
-        let directory = folder.parent().unwrap_or(Path::new(""));
+        let dir = self.rename_dir(&self.partition.to_string())?;
+        let directory = dir.parent().unwrap_or(Path::new(""));
         self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         self.is_dir_synced = true;
-        Ok(folder)
+        Ok(dir)
     }
 }
 
@@ -114,7 +113,7 @@ mod tests {
     fn limits_a_future_folders_name_tells_its_partition_or_there_is_none() {
         let unique = Uuid([0xab; 16]);
         let named = |topic: &str| {
-            folder_name_for_future(&TopicPartition::new(TopicName::new(topic).unwrap(), 3), unique)
+            dir_name_for_future(&TopicPartition::new(TopicName::new(topic).unwrap(), 3), unique)
         };
         assert_eq!(named("t"), Some(format!("t-3.{}-future", "ab".repeat(16))));
         assert_eq!(named(&"x".repeat(213)).map(|name| name.len()), Some(255));

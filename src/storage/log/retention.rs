@@ -20,14 +20,14 @@ pub struct Deleted {
 impl Log {
     /// Runs both steps of retention. Does nothing while the log is being cleaned.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
-        self.retire(now_ms)?;
-        self.delete_retired(now_ms)
+        self.expire_segments(now_ms)?;
+        self.delete_expired_segments(now_ms)
     }
 
     /// Advances the log start offset past the expired segments, and returns whether any segment is now below it. Write
     /// `log-start-offset-checkpoint` before deleting them: a power failure that restores only some of their files then
     /// leaves no gap.
-    pub fn retire(&mut self, now_ms: i64) -> Result<bool, StorageError> {
+    pub fn expire_segments(&mut self, now_ms: i64) -> Result<bool, StorageError> {
         if self.is_being_cleaned() {
             return Ok(false);
         }
@@ -55,7 +55,7 @@ impl Log {
     }
 
     /// Deletes the segments below the log start offset.
-    pub fn delete_retired(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
+    pub fn delete_expired_segments(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         let count = self.count_below_log_start();
         if count == 0 || self.is_being_cleaned() {
             return Ok(Deleted::default());

@@ -7,17 +7,17 @@ use klamm_types::{LeaderEpoch, ProducerEpoch, ProducerId};
 use super::{Appended, Log};
 use crate::error::AppendError;
 use crate::producer_state::AppendOrigin;
-use crate::verifications::{Opening, VerificationGuard};
+use crate::verifications::{VerificationGuard, VerificationRequest};
 
 impl Log {
     /// Returns the guard to pass to [`Log::append_in_transaction`] after the coordinator has verified the transaction,
     /// or `None` if the transaction already has records here. Fails if the producer is fenced.
     pub fn begin_verification(
         &mut self,
-        opening: &Opening,
+        request: &VerificationRequest,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, AppendError> {
-        self.producers.begin_verification(opening, now_ms)
+        self.producers.begin_verification(request, now_ms)
     }
 
     /// Like [`Log::append_as_leader`], for transactional batches. Fails with [`AppendError::Unverified`] unless
@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
     use crate::disk::RealDisk;
-    use crate::{LogHome, LogOptions};
+    use crate::{LogDirContext, LogOptions};
 
     const EPOCH: LeaderEpoch = LeaderEpoch(0);
     const PRODUCER: ProducerId = ProducerId(7);
@@ -69,21 +69,21 @@ mod tests {
 
     impl Ground {
         fn new(bumps_epoch: bool) -> Self {
-            let folder = tempfile::tempdir().unwrap();
-            let home = LogHome::new(RealDisk::new());
-            let (path, id) = (folder.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
-            let log = Log::create(&home, &path, id, None, LogOptions::default(), 0).unwrap();
-            Self { log, bumps_epoch, _folder: folder }
+            let dir = tempfile::tempdir().unwrap();
+            let context = LogDirContext::new(RealDisk::new());
+            let (path, id) = (dir.path().join("t-0"), TopicPartition::from_dir_name("t-0").unwrap());
+            let log = Log::create(&context, &path, id, None, LogOptions::default(), 0).unwrap();
+            Self { log, bumps_epoch, _folder: dir }
         }
 
         fn begin(&mut self, epoch: i16, sequence: i32) -> Result<Option<VerificationGuard>, AppendError> {
-            let opening = Opening {
+            let request = VerificationRequest {
                 producer_id: PRODUCER,
                 epoch: ProducerEpoch(epoch),
                 sequence,
                 bumps_epoch: self.bumps_epoch,
             };
-            self.log.begin_verification(&opening, 0)
+            self.log.begin_verification(&request, 0)
         }
 
         fn append(

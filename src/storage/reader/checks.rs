@@ -18,7 +18,7 @@ use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE};
 use crate::damage::{Damage, DamageKind, has_entries};
 use crate::error::StorageError;
-use crate::place::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
+use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner, next_intact_batch};
 use crate::verify::Compaction;
 
@@ -87,7 +87,7 @@ impl LogReader {
         let due = epoch_start.max(listed.unwrap_or_default());
         if due < first {
             let why = "the first segment is missing, and retention did not delete it";
-            let damage = Damage::new(DamageKind::Missing, &self.folder, due..first, why);
+            let damage = Damage::new(DamageKind::Missing, &self.dir, due..first, why);
             return Ok(Some(damage.in_file(self.path(due, Suffix::Log))));
         }
         let start = first.max(listed.unwrap_or_default());
@@ -103,7 +103,7 @@ impl LogReader {
         let why = format!(
             "the log begins at offset {start} according to this file, but at {epoch_start} according to its leader epochs"
         );
-        let damage = Damage::new(kind, &self.folder, epoch_start..start, why);
+        let damage = Damage::new(kind, &self.dir, epoch_start..start, why);
         let is_unchanged = first_epoch() == Some(epoch_start) && start == first.max(self.start);
         Ok(is_unchanged.then(|| damage.in_file(directory.path().join(LOG_START_OFFSET_FILE))))
     }
@@ -139,7 +139,7 @@ impl LogReader {
             return Ok(None);
         }
         let why = format!("the segment {why}: the records from offset {next} on are missing");
-        Ok(Some(Damage::new(kind, &self.folder, next..next, why).in_file(self.path(base, Suffix::Log))))
+        Ok(Some(Damage::new(kind, &self.dir, next..next, why).in_file(self.path(base, Suffix::Log))))
     }
 
     /// Compares `end` with the recovery point and the producer snapshots, and checks the trailing bytes.
@@ -177,7 +177,7 @@ impl LogReader {
     fn describe_end(&self, end: Option<&SegmentEnd>, kind: DamageKind, lost: Range<Offset>) -> Damage {
         let cause = if kind == DamageKind::Possible { " after an unclean shutdown" } else { "" };
         let ends = format!("the log ends at offset {}{cause}", lost.start);
-        let damage = |why: String| Damage::new(kind, &self.folder, lost, why);
+        let damage = |why: String| Damage::new(kind, &self.dir, lost, why);
         let Some(SegmentEnd { segment, torn, .. }) = end else {
             return damage("it has no segment".to_owned());
         };
@@ -261,7 +261,7 @@ impl LogReader {
             return Ok(None);
         }
         let damage = |kind, base, why: &str| {
-            Ok(Some(Damage::new(kind, &self.folder, gap.clone(), why).in_file(self.path(base, Suffix::Log))))
+            Ok(Some(Damage::new(kind, &self.dir, gap.clone(), why).in_file(self.path(base, Suffix::Log))))
         };
         for base in bases(Suffix::TimeIndex).into_iter().filter(|base| *base == before || gap.contains(base))
         {

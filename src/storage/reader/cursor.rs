@@ -13,7 +13,7 @@ use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
 use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::scan::{ScannedBatch, next_intact_batch};
 
 /// At the end of the log, it can be polled again for new batches.
@@ -222,6 +222,6 @@ impl LogCursor {
     }
 
     fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {
-        Damage::new(kind, &self.log.folder, offsets, why).in_file(self.log.path(at.0, Suffix::Log)).at(at.1)
+        Damage::new(kind, &self.log.dir, offsets, why).in_file(self.log.path(at.0, Suffix::Log)).at(at.1)
     }
 }

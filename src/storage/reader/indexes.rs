@@ -8,7 +8,7 @@ use super::{LogCursor, LogReader, SegmentFile};
 use crate::damage::DamageKind;
 use crate::disk::DiskFile;
 use crate::error::StorageError;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::segment::{TimestampOffset, record_in};
 use crate::time_index::TimeEntry;

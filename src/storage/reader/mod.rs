@@ -26,7 +26,7 @@ use super::checkpoint::{
 };
 use super::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use super::error::StorageError;
-use super::place::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
+use super::log_files::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use super::transaction_index::{self, AbortedTransaction};
 
 /// A log directory, not locked.
@@ -48,7 +48,7 @@ pub enum CleanupPolicy {
 
 /// The role of a partition directory, from its suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FolderKind {
+pub enum DirKind {
     Current,
     /// The target of a move between log directories (`-future`).
     Future,
@@ -59,28 +59,24 @@ pub enum FolderKind {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PartitionFolder {
+pub struct PartitionDir {
     pub partition: TopicPartition,
     pub path: PathBuf,
-    pub kind: FolderKind,
+    pub kind: DirKind,
 }
 
-impl PartitionFolder {
+impl PartitionDir {
     /// Parses a name such as `t-0` or `t-0.<uuid>-delete`; `None` if it is not a partition directory.
     #[must_use]
     pub fn parse(path: &Path) -> Option<Self> {
         let name = path.file_name()?.to_str()?;
-        let kinds = [
-            ("-future", FolderKind::Future),
-            ("-delete", FolderKind::Deleted),
-            ("-stray", FolderKind::Stray),
-        ];
+        let kinds = [("-future", DirKind::Future), ("-delete", DirKind::Deleted), ("-stray", DirKind::Stray)];
         let suffixed = kinds.into_iter().find_map(|(suffix, kind)| {
             let (name, unique) = name.strip_suffix(suffix)?.rsplit_once('.')?;
             let is_unique = unique.len() == 32 && unique.bytes().all(|byte| byte.is_ascii_hexdigit());
             is_unique.then_some((name, kind))
         });
-        let (name, kind) = suffixed.unwrap_or((name, FolderKind::Current));
+        let (name, kind) = suffixed.unwrap_or((name, DirKind::Current));
         let partition = TopicPartition::from_dir_name(name)?;
         Some(Self { partition, path: path.to_owned(), kind })
     }
@@ -145,25 +141,25 @@ impl DirectoryReader {
     }
 
     /// The partition directories, sorted.
-    pub fn folders(&self) -> Result<Vec<PartitionFolder>, StorageError> {
+    pub fn dirs(&self) -> Result<Vec<PartitionDir>, StorageError> {
         let entries = self.disk.list(&self.path).map_err(StorageError::io("read", &self.path))?;
-        let folders = entries.iter().filter(|entry| entry.is_folder);
-        let mut folders: Vec<PartitionFolder> =
-            folders.filter_map(|entry| PartitionFolder::parse(&self.path.join(&entry.name))).collect();
-        folders.sort_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
-        Ok(folders)
+        let dirs = entries.iter().filter(|entry| entry.is_dir);
+        let mut dirs: Vec<PartitionDir> =
+            dirs.filter_map(|entry| PartitionDir::parse(&self.path.join(&entry.name))).collect();
+        dirs.sort_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
+        Ok(dirs)
     }
 
     /// Returns `None` if the partition is not here. Fails if the log start offset checkpoint is malformed.
     pub fn log(&self, partition: &TopicPartition) -> Result<Option<LogReader>, StorageError> {
-        let folder = self.path.join(partition.to_string());
-        if self.disk.stat(&folder).map_err(StorageError::io("read", &folder))?.is_none() {
+        let dir = self.path.join(partition.to_string());
+        if self.disk.stat(&dir).map_err(StorageError::io("read", &dir))?.is_none() {
             return Ok(None);
         }
         Ok(Some(LogReader {
             start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
             log_dir: Some((self.clone(), partition.clone())),
-            ..LogReader::in_folder(Arc::clone(&self.disk), &folder)
+            ..LogReader::in_dir(Arc::clone(&self.disk), &dir)
         }))
     }
 
@@ -201,7 +197,7 @@ pub struct SegmentFile {
 #[derive(Debug, Clone)]
 pub struct LogReader {
     disk: Arc<dyn Disk>,
-    folder: PathBuf,
+    dir: PathBuf,
     /// The checkpointed log start offset, or 0.
     start: Offset,
     /// The log directory whose checkpoints describe this log. Without one, no records are known to be missing.
@@ -216,11 +212,11 @@ pub struct LogReader {
 impl LogReader {
     /// Reads the log in a directory of any name, from its first segment on.
     #[must_use]
-    pub fn in_folder(disk: Arc<dyn Disk>, folder: &Path) -> Self {
-        let (folder, policy) = (folder.to_owned(), CleanupPolicy::Unknown);
+    pub fn in_dir(disk: Arc<dyn Disk>, dir: &Path) -> Self {
+        let (dir, policy) = (dir.to_owned(), CleanupPolicy::Unknown);
         Self {
             disk,
-            folder,
+            dir,
             start: Offset::ZERO,
             log_dir: None,
             policy,
@@ -237,29 +233,29 @@ impl LogReader {
 
     /// Sets whether the node is the only broker of its cluster.
     #[must_use]
-    pub fn on_lone_node(self, is_single_node: bool) -> Self {
+    pub fn on_single_node(self, is_single_node: bool) -> Self {
         Self { is_single_node, ..self }
     }
 
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.folder
+    pub fn dir(&self) -> &Path {
+        &self.dir
     }
 
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
-        let path = self.folder.join(PARTITION_METADATA_FILE);
+        let path = self.dir.join(PARTITION_METADATA_FILE);
         parsed(&*self.disk, &path, checkpoint::parse_partition_metadata)
     }
 
     /// Each leader epoch with its start offset.
     pub fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
-        let path = self.folder.join(LEADER_EPOCH_FILE);
+        let path = self.dir.join(LEADER_EPOCH_FILE);
         Ok(parsed(&*self.disk, &path, checkpoint::parse_epochs)?.unwrap_or_default())
     }
 
     /// The segments, oldest first.
     pub fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
-        let read = |error| StorageError::io("read", &self.folder)(error);
+        let read = |error| StorageError::io("read", &self.dir)(error);
         let mut bases = BTreeSet::new();
         for name in self.names()? {
             let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(&name);
@@ -279,12 +275,12 @@ impl LogReader {
     }
 
     fn names(&self) -> Result<Vec<String>, StorageError> {
-        let entries = self.disk.list(&self.folder).map_err(StorageError::io("read", &self.folder))?;
+        let entries = self.disk.list(&self.dir).map_err(StorageError::io("read", &self.dir))?;
         Ok(entries.into_iter().map(|entry| entry.name).collect())
     }
 
     fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        self.folder.join(file_name(base, suffix))
+        self.dir.join(file_name(base, suffix))
     }
 
     fn read_error(&self, base: Offset, error: io::Error) -> StorageError {
@@ -294,7 +290,7 @@ impl LogReader {
     /// A file's regular path, and its `.swap` path during compaction.
     fn paths(&self, base: Offset, suffix: Suffix) -> [PathBuf; 2] {
         let name = file_name(base, suffix);
-        [self.folder.join(&name), self.folder.join(format!("{name}{SWAP_SUFFIX}"))]
+        [self.dir.join(&name), self.dir.join(format!("{name}{SWAP_SUFFIX}"))]
     }
 
     /// Bytes of all its `.log` files.
@@ -371,12 +367,12 @@ mod tests {
     }
 
     fn log(segments: &[(i64, &[Bytes])]) -> (tempfile::TempDir, LogReader) {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         for (base, batches) in segments {
-            fs::write(folder.path().join(file_name(Offset(*base), Suffix::Log)), batches.concat()).unwrap();
+            fs::write(dir.path().join(file_name(Offset(*base), Suffix::Log)), batches.concat()).unwrap();
         }
-        let reader = LogReader::in_folder(RealDisk::new(), folder.path());
-        (folder, reader)
+        let reader = LogReader::in_dir(RealDisk::new(), dir.path());
+        (dir, reader)
     }
 
     fn offsets(bytes: &Bytes) -> Vec<i64> {
@@ -387,12 +383,12 @@ mod tests {
     fn partition_directories_are_classified_by_suffix() {
         let unique = "0123456789abcdef0123456789abcdef";
         let kind = |name: &str| {
-            PartitionFolder::parse(Path::new(name)).map(|folder| (folder.partition.to_string(), folder.kind))
+            PartitionDir::parse(Path::new(name)).map(|dir| (dir.partition.to_string(), dir.kind))
         };
-        assert_eq!(kind("/d/t-0"), Some(("t-0".into(), FolderKind::Current)));
-        assert_eq!(kind(&format!("/d/t.x-1.{unique}-delete")), Some(("t.x-1".into(), FolderKind::Deleted)));
-        assert_eq!(kind(&format!("/d/t-1.{unique}-future")), Some(("t-1".into(), FolderKind::Future)));
-        assert_eq!(kind(&format!("/d/t-1.{unique}-stray")), Some(("t-1".into(), FolderKind::Stray)));
+        assert_eq!(kind("/d/t-0"), Some(("t-0".into(), DirKind::Current)));
+        assert_eq!(kind(&format!("/d/t.x-1.{unique}-delete")), Some(("t.x-1".into(), DirKind::Deleted)));
+        assert_eq!(kind(&format!("/d/t-1.{unique}-future")), Some(("t-1".into(), DirKind::Future)));
+        assert_eq!(kind(&format!("/d/t-1.{unique}-stray")), Some(("t-1".into(), DirKind::Stray)));
         assert_eq!(kind("/d/lost+found"), None);
     }
 
@@ -400,14 +396,14 @@ mod tests {
     fn a_cursor_reads_whole_batches_across_segments_and_resumes() {
         let first = [batch(0, 10, 1_000), batch(10, 10, 2_000)];
         let second = [batch(20, 5, 3_000)];
-        let (folder, log) = log(&[(0, &first), (20, &second)]);
+        let (dir, log) = log(&[(0, &first), (20, &second)]);
         assert_eq!(log.log_end_offset().unwrap(), Offset(25));
         let mut cursor = log.cursor(Offset(12));
         let bytes = cursor.read(1 << 20, Offset(i64::MAX)).unwrap().unwrap();
         assert_eq!(offsets(&bytes), [10]);
         assert_eq!(offsets(&cursor.read(1, Offset(i64::MAX)).unwrap().unwrap()), [20]);
         assert_eq!(cursor.read(1, Offset(i64::MAX)).unwrap(), None);
-        let path = folder.path().join(file_name(Offset(20), Suffix::Log));
+        let path = dir.path().join(file_name(Offset(20), Suffix::Log));
         let torn = batch(25, 1, 4_000);
         fs::write(&path, [second[0].clone(), torn.slice(..torn.len() - 1)].concat()).unwrap();
         assert_eq!(cursor.read(1, Offset(i64::MAX)).unwrap(), None);
@@ -440,12 +436,12 @@ mod tests {
     #[test]
     fn after_any_bit_flip_each_offset_is_read_or_reported() {
         let first = [batch(0, 2, 1), batch(2, 2, 1), batch(4, 2, 1)];
-        let (folder, _) = log(&[]);
+        let (dir, _) = log(&[]);
         let partition = TopicPartition::from_dir_name("t-0").unwrap();
-        let path = |base| folder.path().join("t-0").join(file_name(Offset(base), Suffix::Log));
-        fs::create_dir(folder.path().join("t-0")).unwrap();
+        let path = |base| dir.path().join("t-0").join(file_name(Offset(base), Suffix::Log));
+        fs::create_dir(dir.path().join("t-0")).unwrap();
         fs::write(path(6), batch(6, 2, 1)).unwrap();
-        let directory = DirectoryReader::open(RealDisk::new(), folder.path()).unwrap();
+        let directory = DirectoryReader::open(RealDisk::new(), dir.path()).unwrap();
         let log = directory.log(&partition).unwrap().unwrap().of_topic(CleanupPolicy::Delete, false);
         let sound = first.concat();
         for bit in 0..sound.len() * 8 {
@@ -473,7 +469,7 @@ mod tests {
     #[test]
     fn times_are_found_with_and_without_an_index() {
         let first = [batch(0, 10, 1_000), batch(10, 10, 2_000)];
-        let (folder, log) = log(&[(0, &first), (20, &[batch(20, 5, 3_000)])]);
+        let (dir, log) = log(&[(0, &first), (20, &[batch(20, 5, 3_000)])]);
         let at = |timestamp| log.offset_for_timestamp(timestamp).unwrap().map(|found| found.offset.0);
         let check = || {
             for (timestamp, offset) in [(0, Some(0)), (1_005, Some(5)), (1_500, Some(10)), (2_009, Some(19))]
@@ -492,9 +488,9 @@ mod tests {
         let mut entries = Vec::new();
         entries.extend([19u32.to_be_bytes(), (first[0].len() as u32).to_be_bytes()].concat());
         entries.extend([0; 800]);
-        fs::write(folder.path().join(file_name(Offset(0), Suffix::OffsetIndex)), entries).unwrap();
+        fs::write(dir.path().join(file_name(Offset(0), Suffix::OffsetIndex)), entries).unwrap();
         let times = [&1_009i64.to_be_bytes()[..], &9u32.to_be_bytes(), &[0; 1_200]].concat();
-        fs::write(folder.path().join(file_name(Offset(0), Suffix::TimeIndex)), times).unwrap();
+        fs::write(dir.path().join(file_name(Offset(0), Suffix::TimeIndex)), times).unwrap();
         check();
         assert_eq!(offsets(&log.cursor(Offset(19)).read(1, Offset(i64::MAX)).unwrap().unwrap()), [10]);
     }

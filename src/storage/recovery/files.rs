@@ -12,7 +12,7 @@ use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::rename_to_kept;
-use crate::place::{
+use crate::log_files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
 };
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -36,8 +36,8 @@ pub(super) struct Files {
 
 /// Lists the directory once, removes temporary files, and completes swaps.
 pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> {
-    let folder = &location.folder;
-    let entries = location.disk.list(folder).map_err(StorageError::io("list", folder))?;
+    let dir = &location.dir;
+    let entries = location.disk.list(dir).map_err(StorageError::io("list", dir))?;
     let remove = |name: &str| {
         let path = location.named(name);
         location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
@@ -45,7 +45,7 @@ pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> 
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
     let mut cleaned_from: Option<Offset> = None;
     let mut names = Vec::with_capacity(entries.len());
-    for entry in entries.into_iter().filter(|entry| !entry.is_folder) {
+    for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
         let name = entry.name;
         if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
             remove(&name)?;

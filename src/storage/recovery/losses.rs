@@ -12,7 +12,7 @@ use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
 use crate::fillers::fillers;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::segment::Segment;
 
 /// Logs missing or empty segments, judged by file names and sizes. Other gaps are found when they are read.
@@ -20,7 +20,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
     let LogLoader { location, options, hints, .. } = loader;
     let log = |base, lost: Range<Offset>, why: &str| {
         if !lost.is_empty() && lost.end <= loader.synced_to() {
-            let damage = Damage::new(DamageKind::Missing, &location.folder, lost, why);
+            let damage = Damage::new(DamageKind::Missing, &location.dir, lost, why);
             tracing::error!("{}", damage.in_file(location.file(base, Suffix::Log)));
         }
     };
@@ -51,7 +51,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
 /// Logs an error if the log ends before its recovery point or its latest producer snapshot.
 pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
     let LogLoader { location, hints, .. } = loader;
-    let (folder, end) = (location.folder.display(), loaded.log_end_offset);
+    let (dir, end) = (location.dir.display(), loaded.log_end_offset);
     let snapshot = files.snapshots.last().copied().unwrap_or_default();
     let lost = end..if hints.clean { hints.recovery_point.max(snapshot) } else { hints.recovery_point };
     if lost.is_empty() {
@@ -62,10 +62,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
                 location.file(base, Suffix::Log).display()
             );
         } else if end < snapshot && loaded.recovered.fault.is_none() {
-            tracing::warn!(
-                "{folder}: {} missing from the end of the log",
-                describe_offsets(&(end..snapshot))
-            );
+            tracing::warn!("{dir}: {} missing from the end of the log", describe_offsets(&(end..snapshot)));
         }
         return;
     }
@@ -79,7 +76,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
         "New records get these offsets: restore the directory from a backup, or reset the groups that had read further"
     };
     tracing::error!(
-        "{folder}: {} missing from the end of the log, and had been synced. {remedy}",
+        "{dir}: {} missing from the end of the log, and had been synced. {remedy}",
         describe_offsets(&lost)
     );
 }
@@ -95,7 +92,7 @@ fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
 
 /// Whether recovery truncated a partial batch from the last segment.
 fn has_torn_tail(loaded: &LoadedLog) -> bool {
-    loaded.recovered.bytes_cut > 0 && loaded.recovered.segments_dropped == 0
+    loaded.recovered.bytes_truncated > 0 && loaded.recovered.segments_dropped == 0
 }
 
 /// Rolls a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
@@ -122,7 +119,7 @@ pub(super) fn roll_past_lost_offsets(
         let mut files = Vec::new();
         last.files_to_sync(location, true, &mut files)?;
         let synced = files.iter().try_for_each(|file| file.sync());
-        synced.map_err(StorageError::io("sync a file of", &location.folder))?;
+        synced.map_err(StorageError::io("sync a file of", &location.dir))?;
     }
     let (path, bytes) =
         (location.file(base, Suffix::Log), fillers(base, last_offset, loaded.epochs.entries()).concat());

@@ -33,10 +33,10 @@ use super::disk::read_small;
 use super::error::StorageError;
 use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
+use super::log_files::{LogLocation, Suffix};
 use super::options::LogOptions;
-use super::place::{LogLocation, Suffix};
 use super::producer_state::{Marker, ProducerStateManager};
-use super::reader::{FolderKind, PartitionFolder};
+use super::reader::{DirKind, PartitionDir};
 use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};
 use crate::METADATA_TOPIC;
@@ -65,7 +65,7 @@ pub struct Recovered {
     pub segments_checked: usize,
     pub bytes_checked: u64,
     /// Bytes truncated after the last valid batch.
-    pub bytes_cut: u64,
+    pub bytes_truncated: u64,
     /// Segments dropped because they followed the truncation point.
     pub segments_dropped: usize,
     /// Why the log was truncated.
@@ -187,10 +187,10 @@ impl LogLoader<'_> {
     /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
     /// their owners fetch what is missing.
     fn is_sole_log(&self) -> bool {
-        let is_partition = |folder: PartitionFolder| {
-            folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
+        let is_partition = |dir: PartitionDir| {
+            dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC
         };
-        !self.options.is_replicated && PartitionFolder::parse(&self.location.folder).is_some_and(is_partition)
+        !self.options.is_replicated && PartitionDir::parse(&self.location.dir).is_some_and(is_partition)
     }
 
     /// After a clean shutdown, trusts the segments and loads the producer state from its snapshot.
@@ -232,8 +232,8 @@ impl LogLoader<'_> {
                 None => (self.recover_segment(loaded, slot, &mut newest)?, slot + 1),
             };
             if let Some(fault) = fault {
-                let (folder, end) = (self.location.folder.display(), loaded.log_end_offset);
-                tracing::warn!(directory = %folder, %end, fault, "the log was truncated after its last valid batch");
+                let (dir, end) = (self.location.dir.display(), loaded.log_end_offset);
+                tracing::warn!(directory = %dir, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
                 self.save_segments(&loaded.segments[kept..])?;
@@ -313,11 +313,11 @@ impl LogLoader<'_> {
                 *newest = epoch;
             }
             *newest = epoch.max(*newest);
-            epochs.assign_if_younger(epoch, batch.header.base_offset);
+            epochs.assign_if_newer(epoch, batch.header.base_offset);
             Ok(producers.update(&batch.header, Marker::read(batch).as_ref()))
         })?;
         recovered.segments_checked += 1;
-        recovered.bytes_cut += found.bytes_cut;
+        recovered.bytes_truncated += found.bytes_truncated;
         loaded.log_end_offset = found.next_offset;
         Ok(found.fault)
     }
@@ -448,7 +448,7 @@ fn find_first_epochs(
         let epoch = scanned.header.map_or(LeaderEpoch::UNKNOWN, |header| header.leader_epoch);
         let is_known = (LeaderEpoch(0)..=known).contains(&epoch);
         if is_known {
-            earlier.assign_if_younger(epoch, scanned.base_offset.max(log_start_offset));
+            earlier.assign_if_newer(epoch, scanned.base_offset.max(log_start_offset));
         }
         Ok(is_known)
     })?;
@@ -456,7 +456,7 @@ fn find_first_epochs(
         tracing::warn!(
             "{}: {} before the first leader epoch. They were probably deleted, and are readable again because \
             {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
-            location.folder.display(),
+            location.dir.display(),
             describe_offsets(&(log_start_offset..end))
         );
     }

@@ -1,11 +1,11 @@
 //! Finds a record in a segment by timestamp.
 
-use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_record::{BatchRef, DecompressionLimits, Scratch};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Segment, TimestampOffset};
 use crate::error::StorageError;
-use crate::place::{LogLocation, Suffix};
+use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
 
 impl Segment {
@@ -83,7 +83,7 @@ pub(crate) fn record_in(
     };
     let mut scratch = Scratch::new();
     let batch = BatchRef { header, bytes };
-    let mut records = batch.records(&InflateLimits::default(), &mut scratch).ok()?;
+    let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).ok()?;
     while let Some(Ok(record)) = records.next() {
         let found = TimestampOffset {
             timestamp_ms: record.timestamp_ms,

@@ -24,8 +24,8 @@ pub use seek::ColdSeek;
 
 use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
+use super::log_files::{LogLocation, Suffix};
 use super::offset_index::OffsetIndex;
-use super::place::{LogLocation, Suffix};
 use super::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner, next_intact_batch};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};

@@ -6,8 +6,8 @@ use klamm_types::Offset;
 use super::Segment;
 use crate::disk::Access;
 use crate::error::StorageError;
+use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::OffsetIndex;
-use crate::place::{LogLocation, Suffix};
 use crate::scan::{SCAN_WINDOW, ScannedBatch};
 use crate::time_index::{TimeEntry, TimeIndex};
 
@@ -36,7 +36,7 @@ impl IndexMarks {
             offsets
                 .push(scanned.last_offset, scanned.position, 0)
                 .and_then(|()| times.push_if_newer(self.largest, 0))
-                .map_err(StorageError::io("write index in", &location.folder))?;
+                .map_err(StorageError::io("write index in", &location.dir))?;
             self.last_entry_position = scanned.position;
         }
         Ok(())
@@ -52,7 +52,7 @@ impl IndexMarks {
             .push_if_newer(self.largest, 0)
             .and_then(|()| times.write_out())
             .and_then(|()| offsets.write_out())
-            .map_err(StorageError::io("write index in", &location.folder))
+            .map_err(StorageError::io("write index in", &location.dir))
     }
 }
 
@@ -60,7 +60,7 @@ impl Segment {
     /// Rebuilds whichever of the two indexes is not loaded. No recovery rechecks a sealed segment, so its indexes are
     /// renamed into place only once they are synced: a partial index could look complete.
     pub(super) fn rebuild_indexes(&self, location: &LogLocation) -> Result<(), StorageError> {
-        tracing::info!(directory = %location.folder.display(), base = %self.base, "rebuilding the index from the log");
+        tracing::info!(directory = %location.dir.display(), base = %self.base, "rebuilding the index from the log");
         let written_at = if self.sealed { location.unfinished() } else { location.clone() };
         let (mut offsets, mut times) = self.empty_indexes(&written_at)?;
         let path = location.file(self.base, Suffix::Log);

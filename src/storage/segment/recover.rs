@@ -13,8 +13,8 @@ use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::kept::save_range;
+use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::OffsetIndex;
-use crate::place::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
@@ -48,7 +48,7 @@ impl RecoveryRules {
 #[derive(Debug)]
 pub(crate) struct RecoveredSegment {
     pub(crate) next_offset: Offset,
-    pub(crate) bytes_cut: u64,
+    pub(crate) bytes_truncated: u64,
     pub(crate) fault: Option<String>,
 }
 
@@ -91,7 +91,7 @@ impl Segment {
         if self.size == 0 && self.has_empty_indexes(location)? {
             // Fast path: there may be thousands of empty partitions.
             self.largest = Cell::new(Some(marks.largest));
-            return Ok(RecoveredSegment { next_offset: self.base, bytes_cut: 0, fault: None });
+            return Ok(RecoveredSegment { next_offset: self.base, bytes_truncated: 0, fault: None });
         }
         location.disk.remove_file(&transactions).map_err(StorageError::io("remove", &transactions))?;
         let (offsets, times) = self.empty_indexes(location)?;
@@ -100,8 +100,8 @@ impl Segment {
         let fault = self.check_all(location, rules, &mut rebuilt, &mut accept)?;
         let Rebuilt { mut offsets, mut times, aborted, marks, position, next_offset } = rebuilt;
         marks.close(location, &mut offsets, &mut times)?;
-        let bytes_cut = self.size - position;
-        if bytes_cut > 0 {
+        let bytes_truncated = self.size - position;
+        if bytes_truncated > 0 {
             self.size = position;
             let path = location.file(self.base, Suffix::Log);
             self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
@@ -109,7 +109,7 @@ impl Segment {
         self.largest = Cell::new(Some(marks.largest));
         (self.offset_index, self.time_index) = (OnceCell::from(offsets), OnceCell::from(times));
         self.transactions = OnceCell::from(aborted);
-        Ok(RecoveredSegment { next_offset, bytes_cut, fault })
+        Ok(RecoveredSegment { next_offset, bytes_truncated, fault })
     }
 
     /// Whether all index files are empty. A killed broker leaves preallocated space, and a truncated log leaves stale
@@ -153,7 +153,7 @@ impl Segment {
                 }
                 return Ok(Some(why));
             };
-            let damage = Damage::new(DamageKind::Corrupt, &location.folder, expected..offset, why);
+            let damage = Damage::new(DamageKind::Corrupt, &location.dir, expected..offset, why);
             tracing::error!("{}", damage.in_file(location.file(self.base, Suffix::Log)).at(bad));
             (rebuilt.position, rebuilt.next_offset) = (position, offset.max(expected));
         }

@@ -10,8 +10,8 @@ use super::Segment;
 use crate::damage::{Damage, DamageKind};
 use crate::disk::Access;
 use crate::error::StorageError;
+use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::{OffsetEntry, OffsetIndex};
-use crate::place::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 
 /// A smaller segment has less than a page of index, which is not worth a handoff to another thread.
@@ -102,7 +102,7 @@ impl Segment {
                 Some((intact, base_offset)) if base_offset <= offset => scanner.jump(intact),
                 intact => {
                     let lost = offset..intact.map_or(offset, |(_, base_offset)| base_offset);
-                    let damage = Damage::new(DamageKind::Corrupt, &location.folder, lost, why);
+                    let damage = Damage::new(DamageKind::Corrupt, &location.dir, lost, why);
                     return Err(damage.in_file(location.file(self.base, Suffix::Log)).at(position).into());
                 }
             }

@@ -4,8 +4,8 @@ use klamm_record::{BatchHeader, NO_TIMESTAMP};
 use klamm_types::{Offset, TopicPartition};
 
 use super::context::State;
-use super::facts::{Facts, Known};
 use super::finding::Severity;
+use super::info::{DirectoryInfo, KnownMetadata};
 
 /// What the log directory and the metadata log show about the compaction of a partition.
 #[derive(Debug, Clone, Copy)]
@@ -19,8 +19,12 @@ pub struct Compaction {
 
 impl Compaction {
     #[must_use]
-    pub fn of(partition: Option<&TopicPartition>, facts: Option<&Facts>, known: Option<&Known>) -> Self {
-        let cleaned = facts.and_then(|facts| facts.cleaned.as_ref()?.get(partition?).copied());
+    pub fn of(
+        partition: Option<&TopicPartition>,
+        info: Option<&DirectoryInfo>,
+        known: Option<&KnownMetadata>,
+    ) -> Self {
+        let cleaned = info.and_then(|info| info.cleaned.as_ref()?.get(partition?).copied());
         let policy = known.and_then(|known| Some(known.topic(partition?)?.is_compacted));
         let is_compacted = if cleaned.is_some() || partition.is_some_and(is_compacted_by_kafka) {
             Some(true)
@@ -29,7 +33,7 @@ impl Compaction {
         };
         // A follower replicates its leader's gaps, regardless of its own cleaner's progress.
         let is_alone = known.is_some_and(|known| known.brokers.len() == 1);
-        let beyond = match facts.map(Facts::state) {
+        let beyond = match info.map(DirectoryInfo::state) {
             _ if is_compacted != Some(true) => Some(Severity::Damage),
             Some(State::Clean) if is_alone => Some(Severity::Damage),
             // The cleaner's checkpoint is written after its segments.

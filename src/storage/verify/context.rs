@@ -10,7 +10,7 @@ use super::compaction::Compaction;
 use super::finding::Severity;
 use crate::METADATA_TOPIC;
 use crate::disk::Disk;
-use crate::place::{Suffix, file_name};
+use crate::log_files::{Suffix, file_name};
 
 /// The state of a log directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,7 +48,7 @@ pub(super) struct SegmentFiles {
 #[derive(Debug)]
 pub(super) struct Context {
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     pub(super) partition: Option<TopicPartition>,
     pub(super) state: State,
     /// Sorted by base offset.
@@ -70,7 +70,7 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        self.folder.join(file_name(base, suffix))
+        self.dir.join(file_name(base, suffix))
     }
 
     pub(super) fn is_metadata_log(&self) -> bool {

@@ -12,13 +12,13 @@ use std::path::{Path, PathBuf};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::context::State;
-use super::facts::{Facts, Known, properties_remedy, read_bounded};
 use super::finding::{Finding, Remedy, Severity};
+use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
 use super::text;
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use crate::disk::Disk;
-use crate::reader::{FolderKind, PartitionFolder};
+use crate::reader::{DirKind, PartitionDir};
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";
@@ -27,9 +27,9 @@ const UNIQUE_ID: &str =
 
 /// The partition directories and own files of one log directory.
 #[derive(Debug)]
-pub struct Surveyed {
-    facts: Facts,
-    folders: Vec<PartitionFolder>,
+pub struct DirectoryListing {
+    info: DirectoryInfo,
+    dirs: Vec<PartitionDir>,
     /// The topic ids in the `-delete` directories.
     topic_ids: BTreeMap<PathBuf, Uuid>,
 }
@@ -38,69 +38,69 @@ pub struct Surveyed {
 #[derive(Debug, Default)]
 pub struct Node {
     /// If one has the metadata log, it is first.
-    members: Vec<Surveyed>,
+    members: Vec<DirectoryListing>,
     has_metadata: bool,
 }
 
-impl Surveyed {
+impl DirectoryListing {
     pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
-        let facts = Facts::read(disk, path, None)?;
+        let info = DirectoryInfo::read(disk, path, None)?;
         let mut entries = disk.list(path)?;
         entries.sort_by(|a, b| a.name.cmp(&b.name));
-        let folders: Vec<PartitionFolder> = entries
+        let dirs: Vec<PartitionDir> = entries
             .iter()
-            .filter(|entry| entry.is_folder)
-            .filter_map(|entry| PartitionFolder::parse(&path.join(&entry.name)))
+            .filter(|entry| entry.is_dir)
+            .filter_map(|entry| PartitionDir::parse(&path.join(&entry.name)))
             .collect();
         let mut topic_ids = BTreeMap::new();
-        for folder in folders.iter().filter(|one| one.kind == FolderKind::Deleted) {
-            let bytes = read_bounded(disk, &folder.path.join(PARTITION_METADATA_FILE))?;
+        for dir in dirs.iter().filter(|one| one.kind == DirKind::Deleted) {
+            let bytes = read_bounded(disk, &dir.path.join(PARTITION_METADATA_FILE))?;
             if let Some(id) = bytes.and_then(|bytes| text::topic_id(&bytes).value) {
-                topic_ids.insert(folder.path.clone(), id);
+                topic_ids.insert(dir.path.clone(), id);
             }
         }
-        Ok(Self { facts, folders, topic_ids })
+        Ok(Self { info, dirs, topic_ids })
     }
 
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.facts.path()
+        self.info.path()
     }
 
     #[must_use]
     pub fn has_metadata(&self) -> bool {
-        self.folders.iter().any(|folder| folder.partition.topic.as_str() == METADATA_TOPIC)
+        self.dirs.iter().any(|dir| dir.partition.topic.as_str() == METADATA_TOPIC)
     }
 
     fn node_id(&self) -> Option<i32> {
-        self.facts.meta.as_ref()?.node_id
+        self.info.meta.as_ref()?.node_id
     }
 
     fn cluster_id(&self) -> Option<&str> {
-        self.facts.meta.as_ref()?.cluster_id.as_deref()
+        self.info.meta.as_ref()?.cluster_id.as_deref()
     }
 
     fn directory_id(&self) -> Option<Uuid> {
-        self.facts.meta.as_ref()?.directory_id
+        self.info.meta.as_ref()?.directory_id
     }
 
     /// The current logs, without the metadata log.
-    fn current(&self) -> impl Iterator<Item = &PartitionFolder> {
-        self.folders.iter().filter(|folder| {
-            folder.kind == FolderKind::Current && folder.partition.topic.as_str() != METADATA_TOPIC
-        })
+    fn current(&self) -> impl Iterator<Item = &PartitionDir> {
+        self.dirs
+            .iter()
+            .filter(|dir| dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC)
     }
 
     /// Whether it is used for partitions, as opposed to only the metadata log.
     fn is_broker_directory(&self) -> bool {
-        self.facts.state() == State::Clean
-            || self.facts.recovery_points.is_some()
+        self.info.state() == State::Clean
+            || self.info.recovery_points.is_some()
             || self.current().next().is_some()
     }
 
     /// Whether one of its checkpoints lists the partition.
     fn lists(&self, partition: &TopicPartition) -> bool {
-        let files = [&self.facts.recovery_points, &self.facts.high_watermarks];
+        let files = [&self.info.recovery_points, &self.info.high_watermarks];
         files.into_iter().flatten().any(|offsets| offsets.contains_key(partition))
     }
 
@@ -113,8 +113,9 @@ impl Node {
     /// Groups directories by node. Each node has one metadata log. A directory without one joins the node in its
     /// `meta.properties` or, if only one metadata log is given, that node.
     #[must_use]
-    pub fn all(surveyed: Vec<Surveyed>) -> Vec<Self> {
-        let (heads, others): (Vec<_>, Vec<_>) = surveyed.into_iter().partition(Surveyed::has_metadata);
+    pub fn all(surveyed: Vec<DirectoryListing>) -> Vec<Self> {
+        let (heads, others): (Vec<_>, Vec<_>) =
+            surveyed.into_iter().partition(DirectoryListing::has_metadata);
         let mut nodes: Vec<Self> =
             heads.into_iter().map(|head| Self { members: vec![head], has_metadata: true }).collect();
         for other in others {
@@ -122,7 +123,7 @@ impl Node {
                 node.members[0].node_id() == other.node_id()
                     && node.members[0].cluster_id() == other.cluster_id()
             };
-            let is_copy = other.facts.state() == State::Copy;
+            let is_copy = other.info.state() == State::Copy;
             match nodes.as_mut_slice() {
                 [one] if one.has_metadata && !is_copy => one.members.push(other),
                 several => match several.iter_mut().find(is_alike).filter(|_| !is_copy) {
@@ -135,30 +136,32 @@ impl Node {
     }
 
     pub fn directories(&self) -> impl Iterator<Item = &Path> {
-        self.members.iter().map(Surveyed::path)
+        self.members.iter().map(DirectoryListing::path)
     }
 
     #[must_use]
     pub fn metadata_directory(&self) -> Option<&Path> {
-        self.members.first().filter(|_| self.has_metadata).map(Surveyed::path)
+        self.members.first().filter(|_| self.has_metadata).map(DirectoryListing::path)
     }
 
     /// The ids of its directories.
     #[must_use]
     pub fn claimed(&self) -> BTreeSet<Uuid> {
-        self.members.iter().filter_map(Surveyed::directory_id).collect()
+        self.members.iter().filter_map(DirectoryListing::directory_id).collect()
     }
 
     /// The partitions that are assigned to one of its directories, but exist in none.
     #[must_use]
-    pub fn missing_partitions(&self, known: &Known) -> BTreeSet<TopicPartition> {
+    pub fn missing_partitions(&self, known: &KnownMetadata) -> BTreeSet<TopicPartition> {
         self.missing(known).into_iter().map(|(_, missing)| missing.partition).collect()
     }
 
     /// The missing partitions with their assigned directories. Excludes replicas that a reassignment is still adding,
     /// and directories in use.
-    fn missing(&self, known: &Known) -> Vec<(&Surveyed, Missing)> {
-        let Some(node_id) = self.members.first().and_then(Surveyed::node_id) else { return Vec::new() };
+    fn missing(&self, known: &KnownMetadata) -> Vec<(&DirectoryListing, Missing)> {
+        let Some(node_id) = self.members.first().and_then(DirectoryListing::node_id) else {
+            return Vec::new();
+        };
         let locations = self.locations();
         let mut found = Vec::new();
         for (topic, number, registered) in known.partitions() {
@@ -167,10 +170,10 @@ impl Node {
             let (Some(one), None) = (ours.next(), ours.next()) else { continue };
             let Ok(topic) = TopicName::new(topic) else { continue };
             let partition = TopicPartition::new(topic, number);
-            let is_kept = |kind| matches!(kind, FolderKind::Current | FolderKind::Future);
+            let is_kept = |kind| matches!(kind, DirKind::Current | DirKind::Future);
             let is_here =
                 locations.get(&partition).is_some_and(|all| all.iter().any(|(_, one)| is_kept(one.kind)));
-            if is_here || registered.adding.contains(&node_id) || one.facts.state() == State::Running {
+            if is_here || registered.adding.contains(&node_id) || one.info.state() == State::Running {
                 continue;
             }
             let others = registered.assigned.iter().map(|(node, _)| *node).filter(|node| *node != node_id);
@@ -181,25 +184,24 @@ impl Node {
     }
 
     /// Its directories, except those with another node id.
-    fn own_members(&self) -> impl Iterator<Item = &Surveyed> {
-        let node_id = self.members.first().and_then(Surveyed::node_id);
+    fn own_members(&self) -> impl Iterator<Item = &DirectoryListing> {
+        let node_id = self.members.first().and_then(DirectoryListing::node_id);
         self.members.iter().filter(move |one| one.node_id() == node_id)
     }
 
     /// All directories of each partition, including future, deleted and stray ones.
-    fn locations(&self) -> BTreeMap<&TopicPartition, Vec<(&Surveyed, &PartitionFolder)>> {
+    fn locations(&self) -> BTreeMap<&TopicPartition, Vec<(&DirectoryListing, &PartitionDir)>> {
         let mut locations: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for one in self.own_members() {
-            let folders =
-                one.folders.iter().filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC);
-            folders.for_each(|folder| locations.entry(&folder.partition).or_default().push((one, folder)));
+            let dirs = one.dirs.iter().filter(|dir| dir.partition.topic.as_str() != METADATA_TOPIC);
+            dirs.for_each(|dir| locations.entry(&dir.partition).or_default().push((one, dir)));
         }
         locations
     }
 
     /// Returns each finding with the log directory that it belongs to.
     #[must_use]
-    pub fn check(&self, known: Option<&Known>) -> Vec<(PathBuf, Finding)> {
+    pub fn check(&self, known: Option<&KnownMetadata>) -> Vec<(PathBuf, Finding)> {
         let known = known.filter(|known| !known.is_unreadable);
         let mut check = CrossCheck { node: self, known, findings: Vec::new() };
         for index in 0..self.members.len() {
@@ -216,12 +218,12 @@ impl Node {
 
 struct CrossCheck<'a> {
     node: &'a Node,
-    known: Option<&'a Known>,
+    known: Option<&'a KnownMetadata>,
     findings: Vec<(PathBuf, Finding)>,
 }
 
 impl<'a> CrossCheck<'a> {
-    fn push(&mut self, directory: &Surveyed, finding: Finding) {
+    fn push(&mut self, directory: &DirectoryListing, finding: Finding) {
         self.findings.push((directory.path().to_owned(), finding));
     }
 
@@ -237,17 +239,18 @@ impl<'a> CrossCheck<'a> {
             && id != due
         {
             let what = format!("cluster.id is {id}, that of {} is {due}", first.path().display());
-            self.push(one, at(what, Remedy::Person(ONE_CLUSTER)));
+            self.push(one, at(what, Remedy::Manual(ONE_CLUSTER)));
         }
         if let (Some(id), Some(due)) = (one.node_id(), first.node_id())
             && id != due
             && !self.is_registered(id, one.directory_id())
         {
             let what = format!("node.id is {id}, that of {} is {due}", first.path().display());
-            self.push(one, at(what, Remedy::Person(ONE_CLUSTER)));
+            self.push(one, at(what, Remedy::Manual(ONE_CLUSTER)));
         }
-        let same =
-            |other: &&Surveyed| one.directory_id().is_some() && other.directory_id() == one.directory_id();
+        let same = |other: &&DirectoryListing| {
+            one.directory_id().is_some() && other.directory_id() == one.directory_id()
+        };
         if let Some(other) = before.iter().find(same) {
             let id = one.directory_id().unwrap_or(Uuid::ZERO);
             // The id belongs to the directory whose partitions are assigned to it.
@@ -268,7 +271,7 @@ impl<'a> CrossCheck<'a> {
     /// that were online, so an unlisted one may still be valid.
     fn registration(&mut self, index: usize) {
         let one = &self.node.members[index];
-        let (Some(known), Some(meta)) = (self.known, &one.facts.meta) else { return };
+        let (Some(known), Some(meta)) = (self.known, &one.info.meta) else { return };
         let Some(node_id) = meta.node_id.filter(|_| !known.brokers.is_empty() && one.is_broker_directory())
         else {
             return;
@@ -301,17 +304,17 @@ impl<'a> CrossCheck<'a> {
     }
 
     /// The directory ids that this directory's current partitions are assigned to.
-    fn assigned_ids(&self, one: &Surveyed) -> BTreeSet<Uuid> {
+    fn assigned_ids(&self, one: &DirectoryListing) -> BTreeSet<Uuid> {
         let (Some(known), Some(node_id)) = (self.known, one.node_id()) else { return BTreeSet::new() };
-        let partitions = one.current().filter_map(|folder| known.partition(&folder.partition));
+        let partitions = one.current().filter_map(|dir| known.partition(&dir.partition));
         partitions.filter_map(|partition| partition.directory_on(node_id)).collect()
     }
 
     /// The id that a directory should have: unused by the others, and either assigned to its partitions or the only one
     /// left.
-    fn due_id(&self, one: &Surveyed) -> Option<Uuid> {
+    fn due_id(&self, one: &DirectoryListing) -> Option<Uuid> {
         let others = self.node.members.iter().filter(|other| other.path() != one.path());
-        let taken: BTreeSet<Uuid> = others.filter_map(Surveyed::directory_id).collect();
+        let taken: BTreeSet<Uuid> = others.filter_map(DirectoryListing::directory_id).collect();
         let mut ids = self.assigned_ids(one);
         if ids.is_empty() {
             let broker = self.known?.brokers.get(&one.node_id()?)?;
@@ -323,13 +326,13 @@ impl<'a> CrossCheck<'a> {
         free.next().copied().filter(|_| free.next().is_none())
     }
 
-    fn write_id(&self, one: &Surveyed) -> Remedy {
+    fn write_id(&self, one: &DirectoryListing) -> Remedy {
         let due = || {
             let directory_id = Some(self.due_id(one)?);
-            let meta = one.facts.meta.clone().filter(|meta| meta.cluster_id.is_some())?;
+            let meta = one.info.meta.clone().filter(|meta| meta.cluster_id.is_some())?;
             Some(MetaProperties { version: 1, directory_id, ..meta })
         };
-        due().map_or(Remedy::Person(UNIQUE_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
+        due().map_or(Remedy::Manual(UNIQUE_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
     }
 
     /// Reports partitions that exist in two directories, as after a kill during a move. Kafka refuses to start then;
@@ -338,19 +341,18 @@ impl<'a> CrossCheck<'a> {
         const ADVICE: &str =
             "Kafka does not start with both: move the one with the lower end out of its directory";
         for (partition, locations) in self.node.locations() {
-            let current: Vec<_> =
-                locations.iter().filter(|(_, folder)| folder.kind == FolderKind::Current).collect();
-            let directories: Vec<&Surveyed> = current.iter().map(|(one, _)| *one).collect();
-            let in_use = directories.iter().any(|one| one.facts.state() == State::Running);
+            let current: Vec<_> = locations.iter().filter(|(_, dir)| dir.kind == DirKind::Current).collect();
+            let directories: Vec<&DirectoryListing> = current.iter().map(|(one, _)| *one).collect();
+            let in_use = directories.iter().any(|one| one.info.state() == State::Running);
             if current.len() < 2 || in_use || !self.node.has_metadata {
                 continue;
             }
-            let is_clean = directories.iter().all(|one| one.facts.state() == State::Clean);
+            let is_clean = directories.iter().all(|one| one.info.state() == State::Clean);
             let known = self.known.and_then(|known| known.partition(partition));
             let due = known.and_then(|known| known.directory_on(self.node.members[0].node_id()?));
             let is_decided = due.is_some() && directories.iter().any(|one| one.directory_id() == due);
             let severity = if is_decided && !is_clean { Severity::Note } else { Severity::Damage };
-            for (slot, (one, folder)) in current.iter().enumerate() {
+            for (slot, (one, dir)) in current.iter().enumerate() {
                 let other = current[usize::from(slot == 0)].1.path.display();
                 let right = if due.is_some() && one.directory_id() == due {
                     "; the metadata log assigns it here"
@@ -359,7 +361,7 @@ impl<'a> CrossCheck<'a> {
                 };
                 let what = format!("the partition has a second folder in {other}{right}");
                 let finding =
-                    Finding::damage(&*folder.path, what, Remedy::Person(ADVICE)).with_severity(severity);
+                    Finding::damage(&*dir.path, what, Remedy::Manual(ADVICE)).with_severity(severity);
                 self.push(one, finding);
             }
         }
@@ -376,12 +378,12 @@ impl<'a> CrossCheck<'a> {
             let partition = &missing.partition;
             let topic_id = known.topic(partition).map(|topic| topic.id);
             let mut deleted = locations.get(partition).into_iter().flatten();
-            let deleted = deleted.find(|(one, folder)| {
-                folder.kind == FolderKind::Deleted && one.topic_ids.get(&folder.path).copied() == topic_id
+            let deleted = deleted.find(|(one, dir)| {
+                dir.kind == DirKind::Deleted && one.topic_ids.get(&dir.path).copied() == topic_id
             });
-            if let Some((directory, folder)) = deleted {
+            if let Some((directory, dir)) = deleted {
                 let what = "the metadata log assigns this partition here, and it has no other folder";
-                self.push(directory, Finding::damage(&*folder.path, what, Remedy::Person(RENAME)));
+                self.push(directory, Finding::damage(&*dir.path, what, Remedy::Manual(RENAME)));
                 continue;
             }
             let is_alone = missing.others.is_empty();
@@ -395,9 +397,9 @@ impl<'a> CrossCheck<'a> {
                 "the metadata log assigns the partition here, but its folder is in none of the given directories: \
                 {elsewhere}"
             );
-            let was_made = one.lists(partition) || (missing.has_changed && one.facts.state() == State::Clean);
+            let was_made = one.lists(partition) || (missing.has_changed && one.info.state() == State::Clean);
             let severity = if was_made { Severity::Damage } else { Severity::Note };
-            let remedy = Remedy::Person(if is_alone { LOST } else { COPY });
+            let remedy = Remedy::Manual(if is_alone { LOST } else { COPY });
             let path = one.path().join(partition.to_string());
             self.push(one, Finding::damage(path, what, remedy).with_severity(severity));
         }
@@ -428,7 +430,7 @@ impl<'a> CrossCheck<'a> {
                 cannot be checked",
                 partitions[0]
             );
-            let finding = Finding::damage(first.path(), what, Remedy::Person(ADVICE));
+            let finding = Finding::damage(first.path(), what, Remedy::Manual(ADVICE));
             self.push(first, finding.with_severity(Severity::Note));
         }
     }
@@ -438,13 +440,13 @@ impl<'a> CrossCheck<'a> {
         const ADVICE: &str = "name the directory that has it too; if this node has none, use the folder of a backup \
         or of another controller";
         for one in &self.node.members {
-            let has_run = one.facts.meta.is_some() && one.current().next().is_some();
+            let has_run = one.info.meta.is_some() && one.current().next().is_some();
             if self.node.has_metadata || !has_run {
                 continue;
             }
             let what = "the given directories have no metadata log: missing and misplaced partitions cannot be found";
             let path = one.path().join(format!("{METADATA_TOPIC}-0"));
-            let finding = Finding::damage(path, what, Remedy::Person(ADVICE)).with_severity(Severity::Note);
+            let finding = Finding::damage(path, what, Remedy::Manual(ADVICE)).with_severity(Severity::Note);
             self.push(one, finding);
         }
     }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::context::State;
-use super::facts::{Facts, Known, Offsets};
 use super::finding::{Finding, Findings, Remedy, Severity};
+use super::info::{DirectoryInfo, KnownMetadata, Offsets};
 use super::log::{LogCheck, LogOutcome};
 use super::quorum;
 use crate::METADATA_TOPIC;
@@ -20,14 +20,14 @@ use crate::checkpoint::{
 use crate::disk::Disk;
 use crate::inspect::Content;
 use crate::kept::KEPT_SUFFIX;
-use crate::place::{Suffix, file_name};
-use crate::reader::{FolderKind, PartitionFolder};
+use crate::log_files::{Suffix, file_name};
+use crate::reader::{DirKind, PartitionDir};
 
 /// The logs to verify in one directory.
 #[derive(Debug)]
 pub struct Plan {
     /// The log directory's own files; `None` for a partition directory outside a log directory.
-    pub facts: Option<Facts>,
+    pub info: Option<DirectoryInfo>,
     pub logs: Vec<LogCheck>,
     /// Findings about file names, and about files that belong to no log.
     pub findings: Findings,
@@ -38,7 +38,7 @@ pub struct Plan {
     /// At least one of them is a current log other than the metadata log.
     has_partitions: bool,
     /// The partition directories that are not planned yet.
-    folders: Vec<PartitionFolder>,
+    dirs: Vec<PartitionDir>,
 }
 
 /// Whether `path` contains the files of a log directory.
@@ -53,22 +53,22 @@ pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
 
 impl Plan {
     /// Plans all logs of a log directory, or of any directory that contains partition directories.
-    pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
+    pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
         let mut plan = Self::files(disk, path, known)?;
-        let Some(facts) = plan.facts.take() else { return Ok(plan) };
-        for folder in std::mem::take(&mut plan.folders) {
-            plan.folder(disk, folder, &facts, known)?;
+        let Some(info) = plan.info.take() else { return Ok(plan) };
+        for dir in std::mem::take(&mut plan.dirs) {
+            plan.dir(disk, dir, &info, known)?;
         }
-        plan.facts = Some(facts);
+        plan.info = Some(info);
         Ok(plan)
     }
 
     /// Checks only the log directory's own files and entry names.
-    pub fn files(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
-        let facts = Facts::read(&**disk, path, known)?;
+    pub fn files(disk: &Arc<dyn Disk>, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
+        let info = DirectoryInfo::read(&**disk, path, known)?;
         let mut plan = Self {
-            folders: Vec::new(),
-            facts: None,
+            dirs: Vec::new(),
+            info: None,
             logs: Vec::new(),
             findings: Findings::default(),
             is_whole: true,
@@ -79,87 +79,89 @@ impl Plan {
         entries.sort_by(|a, b| a.name.cmp(&b.name));
         for entry in entries {
             let path = path.join(&entry.name);
-            match PartitionFolder::parse(&path) {
-                Some(folder) if entry.is_folder => {
-                    plan.has_partitions |= folder.kind == FolderKind::Current
-                        && folder.partition.topic.as_str() != METADATA_TOPIC;
-                    plan.present.insert(folder.partition.clone());
-                    plan.folders.push(folder);
+            match PartitionDir::parse(&path) {
+                Some(dir) if entry.is_dir => {
+                    plan.has_partitions |=
+                        dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC;
+                    plan.present.insert(dir.partition.clone());
+                    plan.dirs.push(dir);
                 }
                 _ if Content::of(&entry.name).is_some() && disk.is_special(&path)? => {
-                    plan.findings.push(Finding::no_file(path, entry.is_folder));
+                    plan.findings.push(Finding::no_file(path, entry.is_dir));
                 }
-                _ if Content::is_socket(&entry.name) && !entry.is_folder => {}
-                _ if entry.is_folder => {
+                _ if Content::is_socket(&entry.name) && !entry.is_dir => {}
+                _ if entry.is_dir => {
                     let what = "not a partition's folder";
                     plan.findings
                         .push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
                 }
-                _ => plan.file(&**disk, &entry.name, &path, facts.state())?,
+                _ => plan.file(&**disk, &entry.name, &path, info.state())?,
             }
         }
-        plan.facts = Some(facts);
+        plan.info = Some(info);
         Ok(plan)
     }
 
     /// Plans one partition, using the checkpoints of its log directory if it is in one.
-    pub fn partition(disk: &Arc<dyn Disk>, path: &Path, known: Option<&Known>) -> io::Result<Self> {
+    pub fn partition(disk: &Arc<dyn Disk>, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
         let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let facts = match parent {
-            Some(parent) if is_log_directory(&**disk, parent)? => Some(Facts::read(&**disk, parent, known)?),
+        let info = match parent {
+            Some(parent) if is_log_directory(&**disk, parent)? => {
+                Some(DirectoryInfo::read(&**disk, parent, known)?)
+            }
             _ => None,
         };
-        let folder = PartitionFolder::parse(path);
-        let kind = folder.as_ref().map_or(FolderKind::Current, |folder| folder.kind);
-        let partition = folder.map(|folder| folder.partition);
-        let log = LogCheck::plan(Arc::clone(disk), path, partition.clone(), kind, facts.as_ref(), known)?;
+        let dir = PartitionDir::parse(path);
+        let kind = dir.as_ref().map_or(DirKind::Current, |dir| dir.kind);
+        let partition = dir.map(|dir| dir.partition);
+        let log = LogCheck::plan(Arc::clone(disk), path, partition.clone(), kind, info.as_ref(), known)?;
         Ok(Self {
-            facts,
+            info,
             logs: vec![log],
             findings: Findings::default(),
             is_whole: false,
             present: partition.into_iter().collect(),
             has_partitions: true,
-            folders: Vec::new(),
+            dirs: Vec::new(),
         })
     }
 
     #[must_use]
     pub fn state(&self) -> State {
-        self.facts.as_ref().map_or(State::Copy, Facts::state)
+        self.info.as_ref().map_or(State::Copy, DirectoryInfo::state)
     }
 
     /// The number of the log directory's own files that were checked.
     #[must_use]
     pub fn own_files(&self) -> u64 {
-        self.facts.as_ref().filter(|_| self.is_whole).map_or(0, |facts| facts.files)
+        self.info.as_ref().filter(|_| self.is_whole).map_or(0, |info| info.files)
     }
 
-    fn folder(
+    fn dir(
         &mut self,
         disk: &Arc<dyn Disk>,
-        folder: PartitionFolder,
-        facts: &Facts,
-        known: Option<&Known>,
+        dir: PartitionDir,
+        info: &DirectoryInfo,
+        known: Option<&KnownMetadata>,
     ) -> io::Result<()> {
-        let PartitionFolder { partition, path, kind } = folder;
+        let PartitionDir { partition, path, kind } = dir;
         let note = |what: &str, remedy| Finding::damage(&*path, what, remedy).with_severity(Severity::Note);
         match kind {
-            FolderKind::Deleted => {
-                if facts.state() != State::Running {
+            DirKind::Deleted => {
+                if info.state() != State::Running {
                     self.findings
                         .push(note("a deleted partition's folder, not checked", Remedy::FixedAtStartup));
                 }
                 return Ok(());
             }
-            FolderKind::Stray => {
+            DirKind::Stray => {
                 self.findings.push(note("a folder of an unknown topic", Remedy::Nothing));
             }
-            FolderKind::Future => {}
-            FolderKind::Current => {
+            DirKind::Future => {}
+            DirKind::Current => {
                 let is_unknown =
                     known.is_some_and(|known| !known.is_unreadable && known.topic(&partition).is_none());
-                if is_unknown && partition.topic.as_str() != METADATA_TOPIC && facts.state() != State::Running
+                if is_unknown && partition.topic.as_str() != METADATA_TOPIC && info.state() != State::Running
                 {
                     let what = "the metadata log has no such topic: the next start renames the folder to a stray one, \
                     or refuses to begin where a single node would lose records by that";
@@ -167,10 +169,10 @@ impl Plan {
                 }
             }
         }
-        match LogCheck::plan(Arc::clone(disk), &path, Some(partition), kind, Some(facts), known) {
+        match LogCheck::plan(Arc::clone(disk), &path, Some(partition), kind, Some(info), known) {
             Ok(log) => self.logs.push(log),
             // The broker renamed it for deletion in the meantime.
-            Err(error) if error.kind() == io::ErrorKind::NotFound && facts.state() == State::Running => {}
+            Err(error) if error.kind() == io::ErrorKind::NotFound && info.state() == State::Running => {}
             Err(error) => return Err(error),
         }
         Ok(())
@@ -210,38 +212,38 @@ impl Plan {
 
     /// Checks the checkpoints against a log that has been read.
     #[must_use]
-    pub fn conclude(&self, log: &LogOutcome, known: Option<&Known>) -> Findings {
+    pub fn conclude(&self, log: &LogOutcome, known: Option<&KnownMetadata>) -> Findings {
         let mut findings = Findings::default();
-        let (Some(facts), Some(partition)) = (&self.facts, &log.partition) else { return findings };
-        if log.kind == FolderKind::Current && partition.topic.as_str() != METADATA_TOPIC {
-            CheckpointCheck { facts, log, partition, findings: &mut findings }.run(known);
+        let (Some(info), Some(partition)) = (&self.info, &log.partition) else { return findings };
+        if log.kind == DirKind::Current && partition.topic.as_str() != METADATA_TOPIC {
+            CheckpointCheck { info, log, partition, findings: &mut findings }.run(known);
         }
         findings
     }
 
     /// The findings about entry names and the log directory's own files.
     #[must_use]
-    pub fn own_findings(&self, known: Option<&Known>) -> Findings {
+    pub fn directory_findings(&self, known: Option<&KnownMetadata>) -> Findings {
         let mut findings = self.findings.clone();
-        if let Some(facts) = self.facts.as_ref().filter(|_| self.is_whole) {
-            facts.findings.list().iter().cloned().for_each(|finding| findings.push(finding));
-            if facts.state() == State::Clean {
-                self.unknown_partitions(facts, known, &mut findings);
-                self.missing(facts, &mut findings);
+        if let Some(info) = self.info.as_ref().filter(|_| self.is_whole) {
+            info.findings.list().iter().cloned().for_each(|finding| findings.push(finding));
+            if info.state() == State::Clean {
+                self.unknown_partitions(info, known, &mut findings);
+                self.missing(info, &mut findings);
             }
         }
         findings
     }
 
     /// Reports missing checkpoints, which a clean shutdown always writes if there are partitions.
-    fn missing(&self, facts: &Facts, findings: &mut Findings) {
+    fn missing(&self, info: &DirectoryInfo, findings: &mut Findings) {
         if !self.has_partitions {
             return;
         }
         let files =
-            [(RECOVERY_POINT_FILE, &facts.recovery_points), (HIGH_WATERMARK_FILE, &facts.high_watermarks)];
+            [(RECOVERY_POINT_FILE, &info.recovery_points), (HIGH_WATERMARK_FILE, &info.high_watermarks)];
         for (name, offsets) in files {
-            let path = facts.path().join(name);
+            let path = info.path().join(name);
             // An unreadable one is already reported.
             if offsets.is_none() && !findings.list().iter().any(|finding| finding.file == path) {
                 findings.push(Finding::damage(path, "it is missing", Remedy::WriteCheckpoint));
@@ -250,19 +252,24 @@ impl Plan {
     }
 
     /// Reports checkpoint entries without a partition directory, except for partitions already reported as missing.
-    fn unknown_partitions(&self, facts: &Facts, known: Option<&Known>, findings: &mut Findings) {
+    fn unknown_partitions(
+        &self,
+        info: &DirectoryInfo,
+        known: Option<&KnownMetadata>,
+        findings: &mut Findings,
+    ) {
         let files: [(&str, &Offsets); 4] = [
-            (RECOVERY_POINT_FILE, &facts.recovery_points),
-            (HIGH_WATERMARK_FILE, &facts.high_watermarks),
-            (LOG_START_OFFSET_FILE, &facts.log_starts),
-            (CLEANER_OFFSET_FILE, &facts.cleaned),
+            (RECOVERY_POINT_FILE, &info.recovery_points),
+            (HIGH_WATERMARK_FILE, &info.high_watermarks),
+            (LOG_START_OFFSET_FILE, &info.log_starts),
+            (CLEANER_OFFSET_FILE, &info.cleaned),
         ];
         for (name, offsets) in files {
             for partition in offsets.iter().flat_map(|offsets| offsets.keys()) {
                 let is_lost = known.is_some_and(|known| known.missing.contains(partition));
                 if !self.present.contains(partition) && !is_lost {
                     let what = format!("it lists {partition}, which is not in this directory");
-                    findings.push(Finding::damage(facts.path().join(name), what, Remedy::WriteCheckpoint));
+                    findings.push(Finding::damage(info.path().join(name), what, Remedy::WriteCheckpoint));
                 }
             }
         }
@@ -271,18 +278,18 @@ impl Plan {
 
 /// Checks one log against the checkpoints.
 struct CheckpointCheck<'a> {
-    facts: &'a Facts,
+    info: &'a DirectoryInfo,
     log: &'a LogOutcome,
     partition: &'a TopicPartition,
     findings: &'a mut Findings,
 }
 
 impl CheckpointCheck<'_> {
-    fn run(mut self, known: Option<&Known>) {
-        let Self { facts, log, partition, .. } = self;
-        let is_clean = facts.state() == State::Clean;
+    fn run(mut self, known: Option<&KnownMetadata>) {
+        let Self { info, log, partition, .. } = self;
+        let is_clean = info.state() == State::Clean;
         let of = |offsets: &Offsets| offsets.as_ref().map(|offsets| offsets.get(partition).copied());
-        match of(&facts.recovery_points) {
+        match of(&info.recovery_points) {
             Some(Some(point)) if is_clean && point != log.end => {
                 self.report_mismatch(
                     RECOVERY_POINT_FILE,
@@ -292,7 +299,7 @@ impl CheckpointCheck<'_> {
             // Flushed records are missing, and recovery cannot restore them.
             Some(Some(point)) if point > log.end => {
                 let what = format!("{partition} was flushed up to {point}, but the log ends at {}", log.end);
-                let path = facts.path().join(RECOVERY_POINT_FILE);
+                let path = info.path().join(RECOVERY_POINT_FILE);
                 self.findings.push(Finding::damage(path, what, Remedy::WriteCheckpoint));
             }
             Some(None) if is_clean => {
@@ -303,14 +310,14 @@ impl CheckpointCheck<'_> {
             }
             _ => {}
         }
-        self.last_segments(of(&facts.recovery_points).flatten(), of(&facts.high_watermarks).flatten());
-        self.first_segments(of(&facts.log_starts).flatten(), known);
+        self.last_segments(of(&info.recovery_points).flatten(), of(&info.high_watermarks).flatten());
+        self.first_segments(of(&info.log_starts).flatten(), known);
         if !is_clean {
             return;
         }
         let known = known.and_then(|known| known.partition(partition));
         let replicas = known.map(|known| known.assigned.len());
-        match of(&facts.high_watermarks) {
+        match of(&info.high_watermarks) {
             Some(Some(mark))
                 if mark > log.end || mark < log.start || (replicas == Some(1) && mark != log.end) =>
             {
@@ -327,16 +334,16 @@ impl CheckpointCheck<'_> {
             }
             _ => {}
         }
-        self.log_start(of(&facts.log_starts).flatten());
+        self.log_start(of(&info.log_starts).flatten());
         self.latest_epoch(known.map(|known| known.leader_epoch));
-        if let Some(cleaned) = of(&facts.cleaned).flatten().filter(|cleaned| *cleaned > log.end) {
+        if let Some(cleaned) = of(&info.cleaned).flatten().filter(|cleaned| *cleaned > log.end) {
             self.report_mismatch(CLEANER_OFFSET_FILE, &format!("{cleaned}, but the log ends at {}", log.end));
         }
     }
 
     /// Detects a log that was truncated at a batch boundary or lost its last segments, which its own bytes do not show.
     fn last_segments(&mut self, flushed: Option<Offset>, high_watermark: Option<Offset>) {
-        let (log, state) = (self.log, self.facts.state());
+        let (log, state) = (self.log, self.info.state());
         // After a power failure the high watermark may exceed the log end offset, but the log still has a segment.
         let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
         let flushed = flushed.max(high_watermark.filter(|_| is_gone));
@@ -350,20 +357,20 @@ impl CheckpointCheck<'_> {
         // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
         let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
         let remedy = Remedy::of_lost(log.end..flushed, log.is_only_copy && !is_contradicted);
-        let finding = Finding::damage(log.folder.join(file_name(base, Suffix::Log)), what, remedy);
+        let finding = Finding::damage(log.dir.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));
     }
 
     /// Retention advances the first leader epoch with the log start offset. If that epoch starts before the first
     /// segment, something else removed segments.
-    fn first_segments(&mut self, listed: Option<Offset>, known: Option<&Known>) {
+    fn first_segments(&mut self, listed: Option<Offset>, known: Option<&KnownMetadata>) {
         let log = self.log;
         let (Some(first), Some(start)) = (log.first_base, log.first_epoch_start.max(listed)) else { return };
         let is_local = known.and_then(|known| known.topic(self.partition)).is_some() && !log.is_tiered;
-        if start < first && is_local && self.facts.state() != State::Running {
+        if start < first && is_local && self.info.state() != State::Running {
             let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
             let remedy = Remedy::of_lost(start..first, log.is_only_copy);
-            let finding = Finding::damage(log.folder.join(file_name(first, Suffix::Log)), what, remedy);
+            let finding = Finding::damage(log.dir.join(file_name(first, Suffix::Log)), what, remedy);
             self.findings.push(finding.of(start));
         }
     }
@@ -405,21 +412,21 @@ impl CheckpointCheck<'_> {
             }
             _ => return,
         };
-        let path = self.log.folder.join(LEADER_EPOCH_FILE);
+        let path = self.log.dir.join(LEADER_EPOCH_FILE);
         self.findings.push(Finding::damage(path, what, Remedy::RebuildEpochs).of(start));
     }
 
     fn report_mismatch(&mut self, name: &str, what: &str) {
         let what = format!("{} is at {what}", self.partition);
-        self.findings.push(Finding::damage(self.facts.path().join(name), what, Remedy::WriteCheckpoint));
+        self.findings.push(Finding::damage(self.info.path().join(name), what, Remedy::WriteCheckpoint));
     }
 }
 
 /// The partition directory that contains a file.
 #[must_use]
-pub fn folder_of(file: &Path) -> Option<PathBuf> {
+pub fn partition_dir_of(file: &Path) -> Option<PathBuf> {
     let absolute = std::path::absolute(file).ok()?;
     let parent = absolute.parent()?;
-    PartitionFolder::parse(parent)?;
+    PartitionDir::parse(parent)?;
     Some(parent.to_owned())
 }

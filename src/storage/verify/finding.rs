@@ -76,7 +76,7 @@ pub enum Remedy {
     /// Reconstructed from the rest of the file and the metadata log.
     WriteProperties(Box<MetaProperties>),
     /// No automatic repair; the text advises the operator.
-    Person(&'static str),
+    Manual(&'static str),
     /// Lost metadata records that no snapshot covers.
     LostMetadata {
         first: Offset,
@@ -85,7 +85,7 @@ pub enum Remedy {
 }
 
 impl Remedy {
-    pub(super) const RESTORE: Self = Self::Person("restore them from a backup or another replica");
+    pub(super) const RESTORE: Self = Self::Manual("restore them from a backup or another replica");
 
     /// The remedy for offsets that no segment has. A replica must not get empty batches where other replicas have
     /// records.
@@ -98,7 +98,7 @@ impl Remedy {
     }
 
     #[must_use]
-    pub fn mends(&self) -> bool {
+    pub fn is_repairable(&self) -> bool {
         let is_left = matches!(
             self,
             Self::Nothing
@@ -107,7 +107,7 @@ impl Remedy {
                 | Self::FixedAtStartup
                 | Self::Unread
         );
-        !is_left && !matches!(self, Self::Person(_) | Self::LostMetadata { .. } | Self::BrokenLink)
+        !is_left && !matches!(self, Self::Manual(_) | Self::LostMetadata { .. } | Self::BrokenLink)
     }
 
     /// Whether the whole partition must be left unchanged, because recovery would truncate data that the operator has
@@ -157,7 +157,7 @@ impl fmt::Display for Remedy {
                 let text = String::from_utf8_lossy(&properties.render()).trim_end().replace('\n', " ");
                 write!(f, "--repair writes {text}")
             }
-            Self::Person(advice) => write!(f, "--repair cannot fix it: {advice}"),
+            Self::Manual(advice) => write!(f, "--repair cannot fix it: {advice}"),
             Self::LostMetadata { first, last } => write!(
                 f,
                 "--repair cannot fix it: what the cluster decided at offsets {first} to {last} is lost, no snapshot \
@@ -187,8 +187,8 @@ impl Finding {
     }
 
     /// A directory or special file where a regular file is expected.
-    pub(super) fn no_file(path: PathBuf, is_folder: bool) -> Self {
-        let what = if is_folder { "a folder where a file is expected" } else { "not a regular file" };
+    pub(super) fn no_file(path: PathBuf, is_dir: bool) -> Self {
+        let what = if is_dir { "a folder where a file is expected" } else { "not a regular file" };
         Self::damage(path, what, Remedy::RenameToKept("no broker can read it"))
     }
 

@@ -3,14 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klamm_record::{BatchRef, InflateLimits, Scratch};
+use klamm_record::{BatchRef, DecompressionLimits, Scratch};
 use klamm_types::Offset;
 
 use super::context::Context;
 use super::entries::{Entries, Entry, OffsetEntries, Tail, TimeEntries, TimeEntry};
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::unit::Unit;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 
 const TIME_ENTRY_SIZE: u64 = 12;
 
@@ -308,7 +308,7 @@ fn left_over<T: Entry, const N: usize>(
 fn is_first_with(batch: Option<&BatchRef<'_>>, offset: Offset, timestamp_ms: i64) -> bool {
     let Some(batch) = batch else { return true };
     let mut scratch = Scratch::new();
-    let Ok(mut records) = batch.records(&InflateLimits::default(), &mut scratch) else { return false };
+    let Ok(mut records) = batch.records(&DecompressionLimits::default(), &mut scratch) else { return false };
     while let Some(Ok(record)) = records.next() {
         if record.timestamp_ms == timestamp_ms {
             return record.offset == offset;

@@ -12,21 +12,21 @@ use parking_lot::Mutex;
 use super::compaction::Compaction;
 use super::context::{Context, SegmentFiles, State};
 use super::entries::OffsetEntries;
-use super::facts::{Facts, Known, read_bounded};
 use super::finding::{Finding, Findings, Remedy, Severity};
+use super::info::{DirectoryInfo, KnownMetadata, read_bounded};
 use super::merge::Merger;
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
-use super::unit::{Counts, Tools, Unit, UnitReport, read_unit};
+use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
 use crate::METADATA_TOPIC;
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::damage::has_entries;
 use crate::disk::Disk;
 use crate::inspect::Content;
 use crate::kept::KEPT_SUFFIX;
-use crate::place::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
+use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::producer_snapshot;
-use crate::reader::FolderKind;
+use crate::reader::DirKind;
 
 /// Larger segments are split into units of this size, so that several cores can read one segment.
 const UNIT_BYTES: u64 = 8 << 20;
@@ -37,7 +37,7 @@ const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 #[derive(Debug)]
 pub struct LogCheck {
     context: Context,
-    kind: FolderKind,
+    kind: DirKind,
     is_tiered: bool,
     units: Vec<Unit>,
     files: u64,
@@ -51,9 +51,9 @@ pub struct LogCheck {
 /// The result of verifying one log.
 #[derive(Debug)]
 pub struct LogOutcome {
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     pub partition: Option<TopicPartition>,
-    pub kind: FolderKind,
+    pub kind: DirKind,
     /// The log start offset.
     pub start: Offset,
     /// Records before the first segment may be in remote storage. The checkpoints have their epochs and start offset.
@@ -89,13 +89,15 @@ impl LogOutcome {
     }
 
     /// If a repair would skip the whole partition, changes the remedies so that no finding promises one.
-    pub fn leave_with_folder(&self, findings: &mut Findings) {
+    pub fn mark_skipped_repairs(&self, findings: &mut Findings) {
         let is_left = findings.list().iter().any(|finding| finding.remedy.blocks_repair());
         if !is_left && !self.is_unrepairable() {
             return;
         }
-        let of_folder = |finding: &&mut Finding| finding.file.parent() == Some(&*self.folder);
-        for finding in findings.list_mut().iter_mut().filter(of_folder).filter(|one| one.remedy.mends()) {
+        let in_this_dir = |finding: &&mut Finding| finding.file.parent() == Some(&*self.dir);
+        for finding in
+            findings.list_mut().iter_mut().filter(in_this_dir).filter(|one| one.remedy.is_repairable())
+        {
             finding.remedy = Remedy::DirectorySkipped;
         }
     }
@@ -116,25 +118,25 @@ impl LogCheck {
     /// Checks the file names and small files, and plans the units.
     pub fn plan(
         disk: Arc<dyn Disk>,
-        folder: &Path,
+        dir: &Path,
         partition: Option<TopicPartition>,
-        kind: FolderKind,
-        facts: Option<&Facts>,
-        known: Option<&Known>,
+        kind: DirKind,
+        info: Option<&DirectoryInfo>,
+        known: Option<&KnownMetadata>,
     ) -> io::Result<Self> {
         let mut findings = Findings::default();
-        let state = match facts.map_or(State::Copy, Facts::state) {
+        let state = match info.map_or(State::Copy, DirectoryInfo::state) {
             // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
-            State::Clean if kind == FolderKind::Stray => State::Unclean,
+            State::Clean if kind == DirKind::Stray => State::Unclean,
             state => state,
         };
-        let names = Names::list(&*disk, folder, state, &mut findings)?;
+        let names = Names::list(&*disk, dir, state, &mut findings)?;
         let first_base = names.segments.first().map_or(Offset::ZERO, |first| first.base);
-        let current = facts.filter(|_| kind == FolderKind::Current);
-        let of = |offsets: fn(&Facts) -> &super::facts::Offsets| {
+        let current = info.filter(|_| kind == DirKind::Current);
+        let of = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
             offsets(current?).as_ref()?.get(partition.as_ref()?).copied()
         };
-        let listed_start = of(|facts| &facts.log_starts);
+        let listed_start = of(|info| &info.log_starts);
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
         let compaction = Compaction::of(partition.as_ref(), current, known);
@@ -144,13 +146,13 @@ impl LogCheck {
         let mut context = Context {
             is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
             disk,
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             state,
             segments: names.segments.clone(),
             snapshots: names.snapshots.clone(),
             epochs: None,
             log_start,
-            recovery_point: of(|facts| &facts.recovery_points),
+            recovery_point: of(|info| &info.recovery_points),
             is_compacted,
             compaction,
             is_whole: true,
@@ -163,7 +165,7 @@ impl LogCheck {
         let is_quorum = context.is_metadata_log();
         let mut files = names.files;
         if is_quorum {
-            let node_id = facts.and_then(|facts| facts.meta.as_ref()?.node_id);
+            let node_id = info.and_then(|info| info.meta.as_ref()?.node_id);
             files += quorum::check_state(&context, node_id, known, &mut findings)?;
         }
         let mut snapshots = MetadataSnapshots::default();
@@ -178,7 +180,7 @@ impl LogCheck {
             || (is_unknown && listed_start.is_some_and(|start| suggests_tiering(start, first_base, state)));
         if is_tiered && first_base > listed_start.unwrap_or_default() {
             let what = format!("the records before offset {first_base} are in remote storage");
-            findings.push(Finding::damage(folder, what, Remedy::Unread).with_severity(Severity::Note));
+            findings.push(Finding::damage(dir, what, Remedy::Unread).with_severity(Severity::Note));
         }
         Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
     }
@@ -195,8 +197,8 @@ impl LogCheck {
     }
 
     #[must_use]
-    pub fn folder(&self) -> &Path {
-        &self.context.folder
+    pub fn dir(&self) -> &Path {
+        &self.context.dir
     }
 
     /// The number of units merged so far. Reading far ahead of it accumulates reports in memory.
@@ -206,7 +208,12 @@ impl LogCheck {
     }
 
     /// Any thread may read any unit, but each only once.
-    pub fn read(&self, unit: usize, buffers: &mut Tools, progress: &(dyn Fn(u64) + Sync)) -> io::Result<()> {
+    pub fn read(
+        &self,
+        unit: usize,
+        buffers: &mut ScanBuffers,
+        progress: &(dyn Fn(u64) + Sync),
+    ) -> io::Result<()> {
         let read = read_unit(&self.context, &self.units[unit], buffers, progress);
         // An unreadable unit must not block the merge of later ones.
         let (report, failed) = match read {
@@ -227,7 +234,7 @@ impl LogCheck {
             Some(snapshots) => {
                 snapshots.conclude(context.segments.first().map(|first| first.base), end, &mut findings);
             }
-            None if kind == FolderKind::Current => check_last_snapshot(&context, end, &mut findings),
+            None if kind == DirKind::Current => check_last_snapshot(&context, end, &mut findings),
             None => {}
         }
         LogOutcome {
@@ -240,7 +247,7 @@ impl LogCheck {
             first_epoch_start: context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1)),
             latest_epoch: context.epochs.as_ref().and_then(|epochs| epochs.last()).copied(),
             counts: merged.counts,
-            folder: context.folder,
+            dir: context.dir,
             partition: context.partition,
             kind,
             files,
@@ -250,14 +257,14 @@ impl LogCheck {
 }
 
 impl Names {
-    fn list(disk: &dyn Disk, folder: &Path, state: State, findings: &mut Findings) -> io::Result<Self> {
+    fn list(disk: &dyn Disk, dir: &Path, state: State, findings: &mut Findings) -> io::Result<Self> {
         let mut names = Self::default();
-        for entry in disk.list(folder)? {
-            let path = folder.join(&entry.name);
-            names.files += u64::from(!entry.is_folder);
+        for entry in disk.list(dir)? {
+            let path = dir.join(&entry.name);
+            names.files += u64::from(!entry.is_dir);
             if Content::of(&entry.name).is_some() && disk.is_special(&path)? {
-                findings.push(Finding::no_file(path, entry.is_folder));
-            } else if entry.is_folder {
+                findings.push(Finding::no_file(path, entry.is_dir));
+            } else if entry.is_dir {
                 let what = "an unexpected folder";
                 findings.push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
             } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
@@ -330,7 +337,7 @@ fn load_epochs(context: &mut Context, findings: &mut Findings) -> io::Result<()>
 }
 
 fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<Vec<(LeaderEpoch, Offset)>>> {
-    let path = context.folder.join(LEADER_EPOCH_FILE);
+    let path = context.dir.join(LEADER_EPOCH_FILE);
     // Kafka creates the file empty, and writes it with the first epoch.
     let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| !bytes.is_empty()) else {
         return Ok(None);
@@ -403,13 +410,13 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let severity =
             if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
-        let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Person(ADVICE));
+        let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Manual(ADVICE));
         findings.push(finding.of(base).with_severity(severity));
     }
 }
 
 fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Findings) -> io::Result<()> {
-    let path = context.folder.join(PARTITION_METADATA_FILE);
+    let path = context.dir.join(PARTITION_METADATA_FILE);
     let Some(partition) = &context.partition else { return Ok(()) };
     let is_quorum = partition.topic.as_str() == METADATA_TOPIC;
     let due = if is_quorum { Some(METADATA_TOPIC_ID) } else { known };

@@ -10,10 +10,10 @@ use super::entries::TimeEntry;
 use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 use super::producers::{End, Event, Producers};
 use super::transactions::Transactions;
-use super::unit::{Counts, EpochTally, Tools, Unit, UnitReport, WrongEpoch, read_unit};
+use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
 use crate::checkpoint::LEADER_EPOCH_FILE;
 use crate::disk::read_small;
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::producer_snapshot;
 
 #[derive(Debug, Default)]
@@ -74,7 +74,7 @@ impl Merger {
         units: &[Unit],
         index: usize,
         report: UnitReport,
-        buffers: &mut Tools,
+        buffers: &mut ScanBuffers,
     ) -> io::Result<()> {
         self.waiting.insert(index, report);
         while let Some(report) = self.waiting.remove(&self.next_unit) {
@@ -100,7 +100,7 @@ impl MergeState {
         context: &Context,
         unit: &Unit,
         report: UnitReport,
-        buffers: &mut Tools,
+        buffers: &mut ScanBuffers,
     ) -> io::Result<Option<UnitReport>> {
         if unit.is_first() || report.is_gone || (self.slot == unit.slot && self.stopped_at == unit.start) {
             return Ok(Some(report));
@@ -381,7 +381,7 @@ impl MergeState {
             context.path(context.segments[slot].base, Suffix::Log)
         };
         let epochs = std::mem::take(&mut self.epochs);
-        let checkpoint = context.folder.join(LEADER_EPOCH_FILE);
+        let checkpoint = context.dir.join(LEADER_EPOCH_FILE);
         let is_blamed = epochs.wrong > 0 && epochs.blamed.len() as u64 == epochs.wrong;
         if let Some(WrongEpoch { position, offset, found, .. }) = epochs.went_back.filter(|_| !is_blamed) {
             let what = format!("its leader epoch is {found}, an earlier batch has a newer one");

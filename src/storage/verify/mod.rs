@@ -19,9 +19,9 @@ mod context;
 mod cross_check;
 mod directory;
 mod entries;
-mod facts;
 mod finding;
 mod index_check;
+mod info;
 mod log;
 mod merge;
 mod order;
@@ -37,13 +37,15 @@ mod window;
 
 pub use compaction::Compaction;
 pub use context::State;
-pub use cross_check::{Node, Surveyed};
-pub use directory::{Plan, folder_of, is_log_directory};
-pub use facts::{Facts, Known, KnownBroker, KnownPartition, KnownQuorum, KnownTopic, state_of};
+pub use cross_check::{DirectoryListing, Node};
+pub use directory::{Plan, is_log_directory, partition_dir_of};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
+pub use info::{
+    DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, state_of,
+};
 pub use log::{LogCheck, LogOutcome};
 pub use producers::read_marker;
 pub use regular::RegularFiles;
-pub use repair::{Done, mend_checkpoints, mend_folder, mend_own};
+pub use repair::{RepairAction, repair_checkpoints, repair_directory_files, repair_partition};
 pub(crate) use resync::next_intact;
-pub use unit::{Counts, Tools};
+pub use unit::{Counts, ScanBuffers};

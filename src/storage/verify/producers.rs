@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use klamm_record::{
-    BatchRef, ControlKey, ControlType, EndMarker, InflateLimits, NO_SEQUENCE, Scratch, advance_sequence,
+    BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, advance_sequence,
 };
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
@@ -172,7 +172,7 @@ impl ProducerEvents {
 /// control batch.
 #[must_use]
 pub fn read_marker(batch: &BatchRef<'_>, scratch: &mut Scratch) -> Option<bool> {
-    let mut records = batch.records(&InflateLimits::default(), scratch).ok()?;
+    let mut records = batch.records(&DecompressionLimits::default(), scratch).ok()?;
     let record = records.next()?.ok()?;
     EndMarker::parse(record.value?)?;
     match ControlKey::parse(record.key?)?.kind {

@@ -4,14 +4,15 @@ use std::io;
 use std::path::Path;
 
 use klamm_record::{
-    BATCH_HEADER_SIZE, BatchHeader, BatchRef, ControlKey, ControlType, InflateLimits, Scratch, check_stored,
+    BATCH_HEADER_SIZE, BatchHeader, BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch,
+    check_stored,
 };
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::Value;
 
 use super::context::{Context, State};
-use super::facts::{Known, KnownQuorum, read_bounded};
 use super::finding::{Finding, Findings, Remedy, Severity};
+use super::info::{KnownMetadata, KnownQuorum, read_bounded};
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::METADATA_TOPIC;
 use crate::disk::{Access, Disk};
@@ -22,18 +23,18 @@ pub(super) const STATE_FILE: &str = "quorum-state";
 pub(super) fn check_state(
     context: &Context,
     node_id: Option<i32>,
-    known: Option<&Known>,
+    known: Option<&KnownMetadata>,
     findings: &mut Findings,
 ) -> io::Result<u64> {
     const VOTE_IS_LOST: &str = "this node's vote is lost, and a node must not vote twice: remove it from the quorum, \
     empty this folder and add it again";
     const NEEDS_NO_VOTE: &str = "the next start rewrites it, because this node is the only voter or no voter";
-    let path = context.folder.join(STATE_FILE);
+    let path = context.dir.join(STATE_FILE);
     let needs_none = known.is_some_and(|known| known.needs_no_vote(node_id));
     let Some(bytes) = read_bounded(&*context.disk, &path)? else {
         let was_started = context.segments.iter().any(|segment| segment.bytes > 0);
         if was_started && context.state != State::Copy {
-            let remedy = if needs_none { Remedy::FixedAtStartup } else { Remedy::Person(VOTE_IS_LOST) };
+            let remedy = if needs_none { Remedy::FixedAtStartup } else { Remedy::Manual(VOTE_IS_LOST) };
             let severity = if needs_none { Severity::Note } else { Severity::Damage };
             findings.push(Finding::damage(path, "it is missing", remedy).with_severity(severity));
         }
@@ -44,7 +45,7 @@ pub(super) fn check_state(
     let quorum = known.map_or(&unknown, |known| &known.quorum);
     if let Err(what) = state_fault(&bytes, latest, quorum) {
         let remedy =
-            if needs_none { Remedy::RenameToKept(NEEDS_NO_VOTE) } else { Remedy::Person(VOTE_IS_LOST) };
+            if needs_none { Remedy::RenameToKept(NEEDS_NO_VOTE) } else { Remedy::Manual(VOTE_IS_LOST) };
         findings.push(Finding::damage(path, what, remedy).with_severity(context.severity_of_files()));
     }
     Ok(1)
@@ -87,7 +88,7 @@ impl MetadataSnapshots {
             } else if is_replaced && end <= log_end && log_end > Offset::ZERO {
                 Remedy::RenameToKept(LOG)
             } else {
-                Remedy::Person(ALONE)
+                Remedy::Manual(ALONE)
             };
             findings.push(finding);
         }
@@ -106,14 +107,14 @@ pub(super) fn check_bootstrap(disk: &dyn Disk, path: &Path, findings: &mut Findi
     const NEVER_STARTED: &str = "this node never started: format the directory again";
     const STARTED: &str = "it was read at the first start only";
     let Some(mut finding) = snapshot_fault(disk, path, 0)? else { return Ok(()) };
-    let folder = path.with_file_name(format!("{METADATA_TOPIC}-0"));
+    let dir = path.with_file_name(format!("{METADATA_TOPIC}-0"));
     let mut has_begun = false;
-    if disk.stat(&folder)?.is_some() {
-        for entry in disk.list(&folder)?.iter().filter(|entry| entry.name.ends_with(".log")) {
-            has_begun |= disk.stat(&folder.join(&entry.name))?.is_some_and(|stat| stat.len > 0);
+    if disk.stat(&dir)?.is_some() {
+        for entry in disk.list(&dir)?.iter().filter(|entry| entry.name.ends_with(".log")) {
+            has_begun |= disk.stat(&dir.join(&entry.name))?.is_some_and(|stat| stat.len > 0);
         }
     }
-    finding.remedy = if has_begun { Remedy::RenameToKept(STARTED) } else { Remedy::Person(NEVER_STARTED) };
+    finding.remedy = if has_begun { Remedy::RenameToKept(STARTED) } else { Remedy::Manual(NEVER_STARTED) };
     findings.push(finding);
     Ok(())
 }
@@ -269,7 +270,7 @@ impl SnapshotCheck {
 
     fn check(&mut self, bytes: &[u8]) -> Result<(), String> {
         let batch = BatchRef::first(bytes).map_err(|error| error.to_string())?;
-        check_stored(&batch, &InflateLimits::default(), &mut self.scratch)
+        check_stored(&batch, &DecompressionLimits::default(), &mut self.scratch)
             .map_err(|fault| fault.to_string())?;
         let header = &batch.header;
         if header.base_offset != self.next {
@@ -290,7 +291,7 @@ impl SnapshotCheck {
         if !batch.header.is_control() {
             return None;
         }
-        let mut records = batch.records(&InflateLimits::default(), &mut self.scratch).ok()?;
+        let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch).ok()?;
         Some(ControlKey::parse(records.next()?.ok()?.key?)?.kind)
     }
 }

@@ -26,16 +26,16 @@ impl Disk for RegularFiles {
         self.0.open(path, access)
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        self.0.list(folder)
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
+        self.0.list(dir)
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
         self.0.stat(path)
     }
 
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
-        self.0.create_folder(path)
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.0.create_dir(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -46,12 +46,12 @@ impl Disk for RegularFiles {
         self.0.remove_file(path)
     }
 
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
-        self.0.remove_folder(path)
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.0.remove_dir(path)
     }
 
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.0.sync_dir(folder)
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.0.sync_dir(dir)
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -66,8 +66,8 @@ impl Disk for RegularFiles {
         self.0.is_special(path)
     }
 
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
-        self.0.space(folder)
+    fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
+        self.0.space(dir)
     }
 
     fn stats(&self) -> &DiskStats {

@@ -8,7 +8,7 @@ use super::context::Context;
 use super::finding::{Finding, Remedy, Severity};
 use super::producers::Aborted;
 use crate::disk::{Access, DiskFile};
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 use crate::transaction_index::AbortedTransaction;
 
 const ENTRY_SIZE: usize = 34;

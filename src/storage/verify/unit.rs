@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_record::{
-    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, FRAME_SIZE, InflateLimits, LegacyMessage, MAGIC,
-    Scratch, StoredFault, check_records, check_stored,
+    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, DecompressionLimits, FRAME_SIZE, LegacyMessage,
+    MAGIC, Scratch, StoredFault, check_records, check_stored,
 };
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -22,12 +22,12 @@ use super::producers::{Event, ProducerEvents};
 use super::resync::find_intact;
 use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::{Access, DiskFile};
-use crate::place::Suffix;
+use crate::log_files::Suffix;
 
 /// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
-const LIMITS: InflateLimits = InflateLimits { floor_bytes: 4 << 30, ratio: 1_000 };
+const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };
 /// Messages from before Kafka 0.11 are decompressed in one piece.
-const LEGACY_LIMITS: InflateLimits = InflateLimits { floor_bytes: 64 << 20, ratio: 100 };
+const LEGACY_LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 64 << 20, ratio: 100 };
 /// Progress is reported about once per this many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
 
@@ -61,7 +61,7 @@ impl Unit {
 
 /// Buffers that a thread reuses across units.
 #[derive(Debug, Default)]
-pub struct Tools {
+pub struct ScanBuffers {
     buffer: Buffer,
     scratch: Scratch,
 }
@@ -146,7 +146,7 @@ impl UnitReport {
 pub(super) fn read_unit(
     context: &Context,
     unit: &Unit,
-    buffers: &mut Tools,
+    buffers: &mut ScanBuffers,
     progress: &(dyn Fn(u64) + Sync),
 ) -> io::Result<UnitReport> {
     let base = context.segments[unit.slot].base;
@@ -188,9 +188,9 @@ impl<'a> Reader<'a> {
         unit: &'a Unit,
         path: PathBuf,
         file: Arc<dyn DiskFile>,
-        buffers: &'a mut Tools,
+        buffers: &'a mut ScanBuffers,
     ) -> io::Result<Self> {
-        let Tools { buffer, scratch } = buffers;
+        let ScanBuffers { buffer, scratch } = buffers;
         let base = context.segments[unit.slot].base;
         let mut window = Window::new(file, buffer, unit.file_end);
         let expected = expected_at(base, unit, &mut window)?;

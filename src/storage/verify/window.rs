@@ -108,8 +108,8 @@ mod tests {
 
     #[test]
     fn each_byte_is_read_once_for_any_request_size() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("0.log");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("0.log");
         let content: Vec<u8> = (0..WINDOW_SIZE * 3 + 17).map(|at| (at * 7 + at / 251) as u8).collect();
         std::fs::write(&path, &content).unwrap();
         let disk = RealDisk::new();

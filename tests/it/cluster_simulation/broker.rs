@@ -11,7 +11,7 @@ use klamm_protocol::messages::alter_partition_request::{
 };
 use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
-use klamm_replication::{After, Granted, ReplicaFetch, Standing, Terms};
+use klamm_replication::{AlterPartitionOutcome, BrokerStatus, CommittedIsr, IsrParams, ReplicaFetch};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::flaw::Flaw;
@@ -28,13 +28,13 @@ const RECORDS_MAX_PURSUED: i64 = 3;
 /// How long an answer of the controller is waited for.
 const ISR_TIMEOUT_MS: i64 = 400;
 
-fn standing_of(standings: &[Option<Standing>], id: i32) -> Option<Standing> {
+fn standing_of(standings: &[Option<BrokerStatus>], id: i32) -> Option<BrokerStatus> {
     standings.get(id as usize).copied().flatten()
 }
 
 impl World {
-    fn terms(&self, node: usize) -> Terms {
-        Terms { now_ms: self.local_time(node), lag_max_ms: LAG_MAX_MS, insync_min: self.min_isr }
+    fn terms(&self, node: usize) -> IsrParams {
+        IsrParams { now_ms: self.local_time(node), lag_max_ms: LAG_MAX_MS, min_isr: self.min_isr }
     }
 
     fn must(&self, node: usize, partition: usize, outcome: Result<(), String>) {
@@ -124,7 +124,7 @@ impl World {
         for (id, broker) in image.brokers() {
             let is_active = !broker.fenced && !broker.in_controlled_shutdown;
             state.standings.resize(*id as usize + 1, None);
-            state.standings[*id as usize] = Some(Standing { epoch: broker.epoch, is_active });
+            state.standings[*id as usize] = Some(BrokerStatus { epoch: broker.epoch, is_active });
         }
         if let Life::Registered(epoch) = state.life
             && image.broker(node as i32 + 1).is_some_and(|broker| broker.epoch == epoch)
@@ -254,7 +254,7 @@ impl World {
             let offsets = replica.offsets();
             let mixes = flaw == Some(Flaw::MixesReplicaStates);
             if let (Role::Leader(leader), false) = (&mut replica.role, mixes)
-                && leader.propose_expansion(asked.fetch.replica, &offsets, &standings)
+                && leader.maybe_expand_isr(asked.fetch.replica, &offsets, &standings)
             {
                 self.wants(to, partition);
             } else if mixes {
@@ -286,8 +286,8 @@ impl World {
             return;
         };
         let forged = ReplicaFetch { broker_epoch: standing.epoch, ..asked.fetch };
-        let _ = leader.note_fetch(&forged, &offsets, now_ms, &standings);
-        if leader.propose_expansion(asked.fetch.replica, &offsets, &standings) {
+        let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &standings);
+        if leader.maybe_expand_isr(asked.fetch.replica, &offsets, &standings) {
             self.wants(node, asked.partition);
         }
         self.advance(node, asked.partition);
@@ -410,7 +410,7 @@ impl World {
             let Some(replica) = &mut self.nodes[node].replicas[partition] else { continue };
             let offsets = replica.offsets();
             let Role::Leader(leader) = &mut replica.role else { continue };
-            if leader.propose_shrink(&offsets, &terms) {
+            if leader.maybe_shrink_isr(&offsets, &terms) {
                 self.wants(node, partition);
             }
             self.advance(node, partition);
@@ -514,14 +514,14 @@ impl World {
                 continue;
             }
             let after = match ErrorCode::from_wire(answer.error_code) {
-                ErrorCode::None => leader.granted(Granted {
+                ErrorCode::None => leader.on_isr_committed(CommittedIsr {
                     leader_epoch: LeaderEpoch(answer.leader_epoch),
                     partition_epoch: answer.partition_epoch,
                     isr: answer.isr.clone(),
                 }),
-                code => leader.refused(proposal.partition_epoch, code),
+                code => leader.on_isr_rejected(proposal.partition_epoch, code),
             };
-            if after == After::Again {
+            if after == AlterPartitionOutcome::Retry {
                 self.nodes[node].proposing |= 1 << partition;
             }
             self.advance(node, partition);

@@ -9,7 +9,7 @@ use klamm_controller::Term;
 use klamm_controller::quorum::Quorum;
 use klamm_metadata::Image;
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
-use klamm_replication::{Proposal, Standing};
+use klamm_replication::{BrokerStatus, IsrProposal};
 use klamm_types::{Offset, Uuid};
 
 use super::replica::Replica;
@@ -67,7 +67,7 @@ pub struct Node {
     pub incarnation: Uuid,
     pub previous_epoch: i64,
     pub applied: Arc<Image>,
-    pub standings: Vec<Option<Standing>>,
+    pub standings: Vec<Option<BrokerStatus>>,
     pub is_applying: bool,
     /// Its replicas are open.
     pub is_open: bool,
@@ -76,7 +76,7 @@ pub struct Node {
     pub isr_number: u64,
     /// Partitions, by bit, that have something to propose.
     pub proposing: u32,
-    pub proposed: Vec<(usize, Proposal)>,
+    pub proposed: Vec<(usize, IsrProposal)>,
 }
 
 impl Node {

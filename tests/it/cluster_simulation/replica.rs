@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use klamm_metadata::PartitionRegistration;
 use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
-use klamm_replication::{Granted, Leader, LogOffsets, ReplicaFetch, Standing, Terms};
+use klamm_replication::{BrokerStatus, CommittedIsr, IsrParams, Leader, LogOffsets, ReplicaFetch};
 use klamm_storage::{EpochEnd, LeaderEpochs};
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -113,7 +113,7 @@ impl Replica {
     }
 
     fn assign(&mut self, epoch: i32, start: i64) {
-        self.epochs.assign_if_younger(LeaderEpoch(epoch), Offset(start));
+        self.epochs.assign_if_newer(LeaderEpoch(epoch), Offset(start));
     }
 
     fn end_of(&self, epoch: LeaderEpoch) -> EpochEnd {
@@ -197,7 +197,7 @@ impl Replica {
     pub fn serve(
         &mut self,
         asked: &Asked,
-        standings: &dyn Fn(i32) -> Option<Standing>,
+        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
         now_ms: i64,
         flaw: Option<Flaw>,
     ) -> Body {
@@ -220,7 +220,7 @@ impl Replica {
         if fetch.fetch_offset > offsets.end {
             return out_of_range;
         }
-        if leader.note_fetch(fetch, &offsets, now_ms, standings).is_err() {
+        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, standings).is_err() {
             return Body::Refused;
         }
         let from = fetch.fetch_offset.0;
@@ -231,15 +231,15 @@ impl Replica {
     /// Moves the high watermark of a leader; where it was.
     pub fn advance(
         &mut self,
-        terms: &Terms,
-        standings: &dyn Fn(i32) -> Option<Standing>,
+        terms: &IsrParams,
+        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
         flaw: Option<Flaw>,
     ) -> i64 {
         let offsets = self.offsets();
         let before = self.high_watermark;
         if let Role::Leader(leader) = &self.role {
             let terms = match flaw {
-                Some(Flaw::CommitsBelowMinIsr) => Terms { insync_min: 1, ..*terms },
+                Some(Flaw::CommitsBelowMinIsr) => IsrParams { min_isr: 1, ..*terms },
                 _ => *terms,
             };
             self.high_watermark = match flaw {
@@ -322,10 +322,10 @@ impl Replica {
 }
 
 /// A leader that takes its proposal for decided.
-fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<Standing>) -> Leader {
+fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
     let mut decided = leader.clone();
     if let Some(proposal) = leader.proposal(standings) {
-        decided.granted(Granted {
+        decided.on_isr_committed(CommittedIsr {
             leader_epoch: leader.epoch(),
             partition_epoch: leader.partition_epoch(),
             isr: proposal.isr.iter().map(|(id, _)| *id).collect(),

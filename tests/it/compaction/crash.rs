@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klamm_record::{Codec, ProducerState, batches};
 use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
-use klamm_test_support::hostile_disk::{Failure, HostileDisk, Moment, Survival};
+use klamm_test_support::faulty_disk::{CrashPoint, Failure, FaultyDisk, Survival};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
@@ -70,7 +70,7 @@ struct Expected {
 }
 
 impl Expected {
-    fn check(&self, disk: &Arc<HostileDisk>, recovery_point: Offset, what: &str) {
+    fn check(&self, disk: &Arc<FaultyDisk>, recovery_point: Offset, what: &str) {
         let hints = OpenHints { recovery_point, ..OpenHints::default() };
         let mut log = open(disk, options(), hints, START_MS);
         assert_eq!(log.log_end_offset(), self.end, "{what}");
@@ -90,8 +90,8 @@ impl Expected {
 }
 
 /// A log whose round was recorded, call by call.
-fn recorded() -> (Expected, Vec<Moment>) {
-    let disk = HostileDisk::new();
+fn recorded() -> (Expected, Vec<CrashPoint>) {
+    let disk = FaultyDisk::new();
     let mut log = create(&disk, options());
     write(&mut log);
     let expected = Expected {
@@ -103,7 +103,7 @@ fn recorded() -> (Expected, Vec<Moment>) {
     disk.record();
     clean_with(&mut log, &rules(), &limits(), START_MS, |_| true).unwrap();
     assert!(seen(&log).len() < expected.records.len() * 2 / 3);
-    (expected, disk.moments())
+    (expected, disk.crash_points())
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn system_log_compaction_test_a_power_cut_at_any_call_leaves_the_log_as_it_was()
 fn a_call_that_fails_ends_the_round_and_costs_no_record() {
     let (expected, moments) = recorded();
     for nth in 1..moments.len() as u64 * 2 {
-        let disk = HostileDisk::new();
+        let disk = FaultyDisk::new();
         let mut log = create(&disk, options());
         write(&mut log);
         log.flush().unwrap();
@@ -166,7 +166,7 @@ fn a_reader_of_the_directory_misses_no_key_whatever_moment_it_looks() {
     let (expected, moments) = recorded();
     let newest = last_values(&expected.records);
     for moment in moments {
-        let reader = LogReader::in_folder(moment.restart(Survival::Everything), &folder());
+        let reader = LogReader::in_dir(moment.restart(Survival::Everything), &folder());
         for from in [0, 40, 90] {
             let read = read_directory(&mut reader.cursor(Offset(from)));
             assert!(read.windows(2).all(|pair| pair[0].offset < pair[1].offset), "{moment:?}");
@@ -182,11 +182,11 @@ fn a_reader_of_the_directory_misses_no_key_whatever_moment_it_looks() {
 #[test]
 fn a_reader_of_the_directory_goes_on_after_the_segments_were_put_together() {
     for batches_read in 0..60 {
-        let disk = HostileDisk::new();
+        let disk = FaultyDisk::new();
         let mut log = create(&disk, options());
         write(&mut log);
         let newest = last_values(&seen(&log));
-        let reader = LogReader::in_folder(Arc::<HostileDisk>::clone(&disk), &folder());
+        let reader = LogReader::in_dir(Arc::<FaultyDisk>::clone(&disk), &folder());
         let mut cursor = reader.cursor(Offset::ZERO);
         for _ in 0..batches_read {
             cursor.read(1, Offset(i64::MAX)).unwrap();

@@ -7,7 +7,7 @@ use klamm_record::{BatchBuilder, Codec, Compression, ProducerState};
 use klamm_storage::cleaner::{CleanError, Cleaning, CompactionRules, Progress};
 use klamm_storage::disk::Access;
 use klamm_storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
-use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
@@ -18,13 +18,13 @@ use super::world::{
 type Act = fn(&mut Log);
 
 struct Ground {
-    disk: Arc<HostileDisk>,
+    disk: Arc<FaultyDisk>,
     log: Log,
 }
 
 impl Ground {
     fn new() -> Self {
-        let disk = HostileDisk::new();
+        let disk = FaultyDisk::new();
         let log = create(&disk, LogOptions { compact: true, segment_bytes: 400, ..LogOptions::default() });
         Self { disk, log }
     }
@@ -89,8 +89,8 @@ fn kafka_13194_the_cleaner_stops_at_the_high_watermark_and_the_last_stable_offse
 #[test]
 fn kafka_6264_a_segment_whose_offsets_span_more_than_2_to_the_31_is_split() {
     const FAR: i64 = 3_000_000_000;
-    let disk = HostileDisk::new();
-    disk.create_folder(&folder()).unwrap();
+    let disk = FaultyDisk::new();
+    disk.create_dir(&folder()).unwrap();
     let put = |name: &str, bytes: &[u8]| {
         let file = disk.open(&folder().join(name), Access::Create).unwrap();
         file.write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
@@ -216,7 +216,7 @@ fn damage_ends_a_round_before_anything_is_swapped() {
     let error = loop {
         match cleaning.work() {
             Ok(Progress::Worked(_)) => {}
-            Ok(Progress::NeedsLog) => drop(cleaning.settle(&mut ground.log).unwrap()),
+            Ok(Progress::NeedsLog) => drop(cleaning.work_locked(&mut ground.log).unwrap()),
             Err(error) => break error,
         }
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_record::{Codec, ProducerState};
 use klamm_storage::cleaner::{CleanError, CleaningLimits, CompactionRules};
 use klamm_storage::{AppendOrigin, Disk as _, Log, LogOptions, OpenHints};
-use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
@@ -20,7 +20,7 @@ const SEEDS: usize = 10;
 
 struct Run {
     random: Random,
-    disk: Arc<HostileDisk>,
+    disk: Arc<FaultyDisk>,
     options: LogOptions,
     rules: CompactionRules,
     limits: CleaningLimits,
@@ -36,7 +36,7 @@ struct Run {
 
 impl Run {
     fn new(mut random: Random) -> Self {
-        let disk = HostileDisk::new();
+        let disk = FaultyDisk::new();
         let options = LogOptions {
             compact: true,
             segment_bytes: 600 + random.below(6_000) as u64,

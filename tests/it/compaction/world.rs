@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_record::{
-    BatchBuilder, BatchRef, Codec, Compression, HeaderRef, InflateLimits, ProducerState, Scratch, batches,
+    BatchBuilder, BatchRef, Codec, Compression, DecompressionLimits, HeaderRef, ProducerState, Scratch,
+    batches,
 };
-use klamm_storage::cleaner::{CleanError, Cleaned, Cleaning, CleaningLimits, CompactionRules, Progress};
-use klamm_storage::{AppendOrigin, Disk as _, Log, LogHome, LogOptions, OpenHints};
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
+use klamm_storage::{AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints};
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 
 pub const EPOCH: LeaderEpoch = LeaderEpoch(3);
@@ -62,20 +63,20 @@ pub fn folder() -> PathBuf {
     PathBuf::from("/logs/t-0")
 }
 
-pub fn create(disk: &Arc<HostileDisk>, options: LogOptions) -> Log {
-    disk.create_folder(Path::new("/logs")).unwrap();
+pub fn create(disk: &Arc<FaultyDisk>, options: LogOptions) -> Log {
+    disk.create_dir(Path::new("/logs")).unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
-    let home = LogHome::new(Arc::<HostileDisk>::clone(disk));
+    let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
     Log::create(&home, &folder(), id(), None, options, START_MS).unwrap()
 }
 
-pub fn open(disk: &Arc<HostileDisk>, options: LogOptions, hints: OpenHints, now_ms: i64) -> Log {
-    let home = LogHome::new(Arc::<HostileDisk>::clone(disk));
+pub fn open(disk: &Arc<FaultyDisk>, options: LogOptions, hints: OpenHints, now_ms: i64) -> Log {
+    let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
     Log::open(&home, &folder(), id(), options, hints, now_ms).unwrap().0
 }
 
 /// The names in the folder.
-pub fn names(disk: &Arc<HostileDisk>) -> Vec<String> {
+pub fn names(disk: &Arc<FaultyDisk>) -> Vec<String> {
     disk.list(&folder()).unwrap().into_iter().map(|entry| entry.name).collect()
 }
 
@@ -119,7 +120,7 @@ pub fn clean_with(
     limits: &CleaningLimits,
     now_ms: i64,
     mut between: impl FnMut(&mut Log) -> bool,
-) -> Result<Option<Cleaned>, CleanError> {
+) -> Result<Option<CleanerStats>, CleanError> {
     let Some(mut cleaning) = Cleaning::begin(log, rules, limits, [9; 16], now_ms)? else { return Ok(None) };
     let mut drive = |log: &mut Log, cleaning: &mut Cleaning| loop {
         if !between(log) {
@@ -128,7 +129,7 @@ pub fn clean_with(
         match cleaning.work()? {
             Progress::Worked(_) => {}
             Progress::NeedsLog => {
-                if let Some(cleaned) = cleaning.settle(log)? {
+                if let Some(cleaned) = cleaning.work_locked(log)? {
                     return Ok(Some(cleaned));
                 }
             }
@@ -176,7 +177,7 @@ fn read(log: &Log, from: Offset, end: Offset, max_bytes: usize, is_committed: bo
             while let Some((_, producer)) = aborted.next_if(|(first, _)| *first <= header.last_offset().0) {
                 aborting.insert(producer);
             }
-            let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+            let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
             let mut is_dropped = header.is_control();
             if is_committed && header.is_transactional() {
                 is_dropped |= aborting.contains(&header.producer_id.0);
@@ -206,7 +207,7 @@ fn read(log: &Log, from: Offset, end: Offset, max_bytes: usize, is_committed: bo
 /// The records of a batch.
 pub fn entries(batch: &BatchRef<'_>) -> Vec<Entry> {
     let mut scratch = Scratch::new();
-    let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+    let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
     let mut found = Vec::new();
     while let Some(record) = records.next() {
         let record = record.unwrap();

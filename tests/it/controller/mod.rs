@@ -25,8 +25,8 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_protocol::messages::voters_record::{Voter, VotersRecord};
 use klamm_protocol::{ErrorCode, encode_to_bytes};
-use klamm_record::{Batch, BatchBuilder, Compression, ControlKey, ControlType, InflateLimits};
-use klamm_storage::{Disk, GuardedDisk, LogHome, RealDisk};
+use klamm_record::{Batch, BatchBuilder, Compression, ControlKey, ControlType, DecompressionLimits};
+use klamm_storage::{Disk, GuardedDisk, LogDirContext, RealDisk};
 use klamm_types::{LeaderEpoch, ManualClock, Offset, Uuid};
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -39,7 +39,7 @@ fn options(directory: &Path) -> ControllerOptions {
 
 fn options_on(disk: Arc<dyn Disk>, directory: &Path) -> ControllerOptions {
     ControllerOptions {
-        home: LogHome::new(disk),
+        home: LogDirContext::new(disk),
         metadata_dir: directory.to_owned(),
         metadata_dir_id: Uuid([7; 16]),
         log_dir_ids: vec![Uuid([7; 16])],
@@ -94,7 +94,7 @@ fn dump(file: &Path) -> Vec<String> {
         batch.as_ref().check_crc().unwrap();
         let count = batch.header.record_count;
         lines.push(format!("batch of {count}, epoch {}", batch.header.leader_epoch));
-        for record in batch.records(&InflateLimits::default()).unwrap() {
+        for record in batch.records(&DecompressionLimits::default()).unwrap() {
             let record = record.unwrap();
             let value = record.value.unwrap();
             lines.push(match record.key.as_deref().and_then(ControlKey::parse) {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
-use klamm_storage::{Log, LogHome, LogOptions, OpenHints, RealDisk};
+use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, RealDisk};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
@@ -65,7 +65,8 @@ pub fn committed(offsets: impl IntoIterator<Item = i64>) -> String {
 /// In each segment: three batches, an aborted transaction, a committed one, four batches.
 fn write_records(folder: &Path) {
     let options = LogOptions { index_interval_bytes: 100, segment_ms: i64::MAX, ..LogOptions::default() };
-    let (home, partition) = (LogHome::new(RealDisk::new()), TopicPartition::from_dir_name("t-0").unwrap());
+    let (home, partition) =
+        (LogDirContext::new(RealDisk::new()), TopicPartition::from_dir_name("t-0").unwrap());
     let (mut log, _) = Log::open(&home, folder, partition, options, OpenHints::default(), FIRST_MS).unwrap();
     for segment in 0..4 {
         log.roll(FIRST_MS).unwrap();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_storage::disk::{Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError};
 use klamm_storage::{AppendOrigin, Disk, DiskFile, Log, LogDirectories, LogOptions};
-use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid, random};
 
 use super::{Disks, METADATA, connect, write};
@@ -75,7 +75,7 @@ async fn of_two_logs_with_different_records_none_is_deleted() {
 
 /// A disk on which each directory is a file system of its own.
 #[derive(Debug)]
-struct Mounts(Arc<HostileDisk>);
+struct Mounts(Arc<FaultyDisk>);
 
 impl Disk for Mounts {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -91,14 +91,14 @@ impl Disk for Mounts {
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
         self.0.stat(path)
     }
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
-        self.0.create_folder(path)
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
+        self.0.create_dir(path)
     }
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.0.remove_file(path)
     }
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
-        self.0.remove_folder(path)
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.0.remove_dir(path)
     }
     fn sync_dir(&self, folder: &Path) -> io::Result<()> {
         self.0.sync_dir(folder)
@@ -114,7 +114,7 @@ impl Disk for Mounts {
     }
 }
 
-fn claimed(disk: &Arc<HostileDisk>) -> LogDirectories {
+fn claimed(disk: &Arc<FaultyDisk>) -> LogDirectories {
     let disk: Arc<dyn Disk> = Arc::new(Mounts(Arc::clone(disk)));
     let directories = LogDirectories::open(&disk, &["/m", "/a"].map(PathBuf::from)).unwrap();
     directories.claim("cluster", 1, random::id).unwrap();
@@ -122,7 +122,7 @@ fn claimed(disk: &Arc<HostileDisk>) -> LogDirectories {
 }
 
 /// The one log that a start finds, with `/m` reserved for metadata.
-fn moved_log(disk: &Arc<HostileDisk>) -> Log {
+fn moved_log(disk: &Arc<FaultyDisk>) -> Log {
     let mut directories = claimed(disk);
     directories.reserve_for_metadata(Path::new("/m"));
     let mut planned = directories.plan_assigned(0, |_| (None, None), &mut random::id).unwrap();
@@ -132,7 +132,7 @@ fn moved_log(disk: &Arc<HostileDisk>) -> Log {
 
 #[test]
 fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_the_log_start() {
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     let directories = claimed(&disk);
     let (partition, options) = (TopicPartition::from_dir_name("t-0").unwrap(), LogOptions::default());
     let mut log = directories.all()[0].create_log(partition, Some(Uuid([7; 16])), options, 0).unwrap();
@@ -142,15 +142,15 @@ fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_t
     log.advance_high_watermark(Offset(3));
     log.delete_records_before(Offset(1)).unwrap();
     log.close_clean().unwrap();
-    directories.finish_clean(&[log.point()], 1);
+    directories.finish_clean(&[log.checkpoint()], 1);
     drop((log, directories));
     disk.record();
     moved_log(&disk);
-    for moment in disk.moments() {
+    for moment in disk.crash_points() {
         let seeded = (0..4).map(Survival::Seeded);
         for survival in [Survival::Nothing, Survival::Everything, Survival::Names].into_iter().chain(seeded) {
             let log = moved_log(&moment.restart(survival));
-            let found = (log.folder(), log.log_start_offset(), log.log_end_offset());
+            let found = (log.dir(), log.log_start_offset(), log.log_end_offset());
             assert_eq!(found, (Path::new("/a/t-0"), Offset(1), Offset(3)), "{moment:?}, {survival:?}");
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use klamm_coordinator::{Answer, ClassicGroup, Group, Request};
+use klamm_coordinator::{ClassicGroup, Group, Request, Response};
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
 use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
 use klamm_protocol::messages::join_group_response::JoinGroupResponse;
@@ -117,7 +117,7 @@ impl World {
             self.classic(&group_id).map(|group| (group.generation, group.members.contains_key(&member_id)));
         self.ask(number, 9, Request::OffsetCommit(request));
         let answer = self.members.get(&number).and_then(|member| member.mailbox.back().cloned());
-        let Some(Answer::OffsetCommit(answer)) = answer else { panic!("a commit is answered at once") };
+        let Some(Response::OffsetCommit(answer)) = answer else { panic!("a commit is answered at once") };
         if answer.topics[0].partitions[0].error_code == 0 {
             assert_eq!(before, Some((generation, true)), "seed {}: an old commit was taken", self.seed);
             self.committed.insert((group_id, topic, partition), offset);
@@ -144,10 +144,10 @@ impl World {
         self.image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32)
     }
 
-    fn read(&mut self, number: u64, answer: Answer) {
+    fn read(&mut self, number: u64, answer: Response) {
         match answer {
-            Answer::JoinGroup(joined) => self.joined(number, joined),
-            Answer::SyncGroup(synced) => {
+            Response::JoinGroup(joined) => self.joined(number, joined),
+            Response::SyncGroup(synced) => {
                 let Some(member) = self.members.get_mut(&number) else { return };
                 match ErrorCode::from_wire(synced.error_code) {
                     ErrorCode::None => {
@@ -165,11 +165,11 @@ impl World {
                     code => self.start_again(number, code),
                 }
             }
-            Answer::Heartbeat(beat) => match ErrorCode::from_wire(beat.error_code) {
+            Response::Heartbeat(beat) => match ErrorCode::from_wire(beat.error_code) {
                 ErrorCode::None => {}
                 code => self.start_again(number, code),
             },
-            Answer::OffsetCommit(answer) => {
+            Response::OffsetCommit(answer) => {
                 match ErrorCode::from_wire(answer.topics[0].partitions[0].error_code) {
                     // A stale commit was sent on purpose.
                     ErrorCode::None | ErrorCode::IllegalGeneration => {}

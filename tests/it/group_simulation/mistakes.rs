@@ -1,12 +1,12 @@
 //! Mistakes of a coordinator, each put back between it and the world: that a run finds it is what makes a run that
 //! finds nothing worth something.
 
-use klamm_coordinator::{Answer, ClassicState, Effects, Request};
+use klamm_coordinator::{ClassicState, Effects, Request, Response};
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
 use klamm_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::{Asked, Client, GROUPS, Shard, Token, World, run};
+use super::{Client, ClientRequest, GROUPS, Shard, Token, World, run};
 use crate::simulation::assert_detected;
 
 /// How many seeds a mistake may take to be found.
@@ -84,8 +84,8 @@ impl World {
         }
         match self.mistake {
             Some(Mistake::HidesRebalances) => {
-                for (_, answer) in &mut effects.answers {
-                    if let Answer::Heartbeat(beat) = answer
+                for (_, answer) in &mut effects.responses {
+                    if let Response::Heartbeat(beat) = answer
                         && beat.error_code == ErrorCode::RebalanceInProgress.code()
                     {
                         beat.error_code = 0;
@@ -93,8 +93,8 @@ impl World {
                 }
             }
             Some(Mistake::GivesAnAssignmentTwice) => {
-                let mut given = effects.answers.iter_mut().filter_map(|(_, answer)| match answer {
-                    Answer::SyncGroup(synced) if synced.error_code == 0 => Some(synced),
+                let mut given = effects.responses.iter_mut().filter_map(|(_, answer)| match answer {
+                    Response::SyncGroup(synced) if synced.error_code == 0 => Some(synced),
                     _ => None,
                 });
                 if let (Some(first), Some(second)) = (given.next(), given.next()) {
@@ -123,7 +123,7 @@ impl World {
         }
         for beat in beats {
             let request = Request::Heartbeat(beat);
-            let asked = Asked { token: Token(0), client: Client::default(), version: 4, request };
+            let asked = ClientRequest { token: Token(0), client: Client::default(), version: 4, request };
             self.call(|shard: &mut Shard, around| shard.handle(around, asked));
         }
     }

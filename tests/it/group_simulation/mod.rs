@@ -14,8 +14,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_config::GroupSettings;
 use klamm_coordinator::{
-    Answer, Asked, ClassicGroup, ClassicState, Client, Effects, Group, GroupRecord, Now, Request, Shard,
-    Surroundings, Token, TopicChanges, batches_of, replay,
+    ClassicGroup, ClassicState, Client, ClientRequest, Effects, Group, GroupRecord, Now, Request, Response,
+    Shard, StepContext, Token, TopicChanges, batches_of, replay,
 };
 use klamm_metadata::{Image, MetadataRecord};
 use klamm_protocol::Str;
@@ -52,7 +52,7 @@ struct Member {
     generation: i32,
     phase: Phase,
     /// What has come for it and it has not looked at.
-    mailbox: VecDeque<Answer>,
+    mailbox: VecDeque<Response>,
     owned: Vec<Place>,
     /// As its leader, how many partitions each topic had when it assigned, or came back and was told not to.
     seen: Option<BTreeMap<Str, i32>>,
@@ -139,18 +139,18 @@ impl World {
         self.random.below(below as usize) as u64
     }
 
-    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> R) -> R {
+    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, StepContext<'_>) -> R) -> R {
         let next_id = &mut self.next_id;
-        let mut draw_id = || {
+        let mut generate_id = || {
             *next_id += 1;
             Uuid(u128::from(*next_id).to_be_bytes())
         };
-        let around = Surroundings {
+        let around = StepContext {
             now: self.now,
             image: &self.image,
             settings: &self.settings,
             record_bytes_max: 1 << 20,
-            draw_id: &mut draw_id,
+            generate_id: &mut generate_id,
         };
         act(&mut self.shard, around)
     }
@@ -165,7 +165,7 @@ impl World {
             self.log_end = klamm_record::BatchHeader::parse(&batch).unwrap().next_offset().0;
             self.log.push(batch.into());
         }
-        for (token, answer) in effects.answers {
+        for (token, answer) in effects.responses {
             let Some(number) = self.asked.remove(&token) else { continue };
             if let Some(member) = self.members.get_mut(&number) {
                 member.mailbox.push_back(answer);
@@ -180,12 +180,12 @@ impl World {
         let token = Token(self.next_token);
         self.asked.insert(token, number);
         let client = Client { id: Str::from("sim"), host: Str::from("/127.0.0.1"), ..Client::default() };
-        let asked = Asked { token, client, version, request };
+        let asked = ClientRequest { token, client, version, request };
         let effects = self.call(|shard, around| shard.handle(around, asked));
         self.see_to(effects);
         if answers_early && self.asked.contains_key(&token) {
-            let answers = vec![(token, Answer::SyncGroup(SyncGroupResponse::default()))];
-            self.see_to(Effects { answers, ..Effects::default() });
+            let responses = vec![(token, Response::SyncGroup(SyncGroupResponse::default()))];
+            self.see_to(Effects { responses, ..Effects::default() });
         }
         token
     }
@@ -339,7 +339,7 @@ impl World {
         self.image = Arc::new(builder.finish(Offset(self.metadata_offset), LeaderEpoch(1)));
         let changes = TopicChanges::between(&before, &self.image);
         if self.mistake != Some(Mistake::KeepsOffsetsOfDeletedTopics) {
-            let effects = self.call(|shard, around| shard.follow(around, &changes));
+            let effects = self.call(|shard, around| shard.on_topic_changes(around, &changes));
             self.see_to(effects);
         }
     }
@@ -628,7 +628,7 @@ fn who_joins_and_never_syncs_is_put_out_and_the_others_go_on() {
     let (others, silent) = ([1, 2], 3);
     let has_joined = |world: &World| {
         let told = world.members[&silent].mailbox.front();
-        matches!(told, Some(Answer::JoinGroup(joined)) if joined.error_code == 0)
+        matches!(told, Some(Response::JoinGroup(joined)) if joined.error_code == 0)
     };
     while !has_joined(&world) {
         for number in others {

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use klamm_net::outgoing::Login;
 use klamm_security::Secret;
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_types::Clock as _;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair as _};
@@ -41,7 +41,7 @@ impl Issuer {
         let said = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.0.sign(&SystemRandom::new(), said.as_bytes()).unwrap();
         let token = Secret::new(format!("{said}.{}", URL_SAFE_NO_PAD.encode(signature)));
-        Login::By(Proof::Bearer { token, extensions: Vec::new() })
+        Login::By(ClientCredentials::Bearer { token, extensions: Vec::new() })
     }
 }
 

@@ -10,7 +10,7 @@ use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
 use klamm_protocol::messages::metadata_request::MetadataRequest;
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_security::scram::{Hash, salted_password};
 use klamm_security::{Secret, plain};
 use klamm_types::ManualClock;
@@ -124,9 +124,17 @@ impl Door {
 }
 
 pub fn plain(user: &str, password: &str) -> Login {
-    Login::By(Proof::Plain(plain::Login { user: user.to_owned(), password: Secret::new(password) }))
+    Login::By(ClientCredentials::Plain(plain::Credentials {
+        user: user.to_owned(),
+        password: Secret::new(password),
+    }))
 }
 
 pub fn scram(hash: Hash, user: &str, password: &str) -> Login {
-    Login::By(Proof::Scram { hash, user: user.to_owned(), password: Secret::new(password), by_token: false })
+    Login::By(ClientCredentials::Scram {
+        hash,
+        user: user.to_owned(),
+        password: Secret::new(password),
+        by_token: false,
+    })
 }

@@ -19,7 +19,7 @@ use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationT
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
 use klamm_security::Secret;
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_security::scram::Hash;
 use klamm_types::Clock as _;
 
@@ -33,7 +33,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 
 fn with(hash: Hash, id: &str, hmac: &[u8]) -> Login {
     let password = Secret::new(STANDARD.encode(hmac));
-    Login::By(Proof::Scram { hash, user: id.to_owned(), password, by_token: true })
+    Login::By(ClientCredentials::Scram { hash, user: id.to_owned(), password, by_token: true })
 }
 
 fn of(token: &CreateDelegationTokenResponse) -> Login {

@@ -16,7 +16,7 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
-use klamm_test_support::hostile_disk::{HostileDisk, Moment, Survival};
+use klamm_test_support::faulty_disk::{CrashPoint, FaultyDisk, Survival};
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 
@@ -39,7 +39,7 @@ enum Fact {
 }
 
 struct Told {
-    disk: Arc<HostileDisk>,
+    disk: Arc<FaultyDisk>,
     /// With the change after which each was answered.
     facts: Vec<(u64, Fact)>,
     /// Everything that was ever sent to a partition; its place is its offset.
@@ -48,14 +48,14 @@ struct Told {
     trimmed: BTreeMap<(String, i32), i64>,
 }
 
-pub async fn start(disk: &Arc<HostileDisk>) -> Result<RunningNode, String> {
+pub async fn start(disk: &Arc<FaultyDisk>) -> Result<RunningNode, String> {
     let layers = Layers {
         dirs: vec!["/data/d0".into(), "/data/d1".into()],
         listen: vec!["127.0.0.1:0".to_owned()],
         ..Layers::default()
     };
     let (config, _) = BrokerConfig::load(layers).map_err(|error| error.to_string())?;
-    let disk = Arc::<HostileDisk>::clone(disk);
+    let disk = Arc::<FaultyDisk>::clone(disk);
     let options = NodeOptions { disk, listens: false, ..NodeOptions::new(config) };
     RunningNode::start(options).await.map_err(|error| format!("the broker does not start: {error}"))
 }
@@ -68,7 +68,7 @@ pub fn connect(broker: &RunningNode) -> Client {
 
 impl Told {
     fn new() -> Self {
-        Self { disk: HostileDisk::new(), facts: Vec::new(), sent: BTreeMap::new(), trimmed: BTreeMap::new() }
+        Self { disk: FaultyDisk::new(), facts: Vec::new(), sent: BTreeMap::new(), trimmed: BTreeMap::new() }
     }
 
     fn note(&mut self, fact: Fact) {
@@ -179,7 +179,7 @@ async fn start_of(client: &mut Client, topic: &str, partition: i32) -> i64 {
 }
 
 /// A broker starts on what is left, and gives what was promised.
-async fn check(told: &Told, moment: &Moment, survival: Survival) -> Result<(), String> {
+async fn check(told: &Told, moment: &CrashPoint, survival: Survival) -> Result<(), String> {
     let disk = moment.restart(survival);
     let broker = start(&disk).await?;
     let mut client = connect(&broker);
@@ -233,7 +233,7 @@ fn cut(name: &str, work: &impl AsyncFn(&mut Told), (step, few): (usize, u64)) {
     let mut told = Told::new();
     told.disk.record();
     runtime.block_on(work(&mut told));
-    let moments = told.disk.moments();
+    let moments = told.disk.crash_points();
     let mut count = Count { workloads: 1, ..Count::default() };
     let mut random = Random::from_seed(moments.len() as u64);
     let step = if seeds(0) == 0 { step } else { 1 };

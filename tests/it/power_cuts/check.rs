@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use klamm_record::{BatchBuilder, BatchHeader, BatchRef, Compression, InflateLimits, Scratch, batches};
-use klamm_storage::{AbortedTransaction, AppendOrigin, Log, LogPoint};
-use klamm_test_support::hostile_disk::{HostileDisk, Survival};
+use klamm_record::{BatchBuilder, BatchHeader, BatchRef, Compression, DecompressionLimits, Scratch, batches};
+use klamm_storage::{AbortedTransaction, AppendOrigin, Log, LogCheckpoint};
+use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::run::{NOW, Setup, open, partition};
@@ -29,7 +29,7 @@ macro_rules! ensure {
 }
 
 /// Opens what a cut has left, checks it, goes on working in it, and stops in both ways.
-pub fn check(disk: &Arc<HostileDisk>, setup: Setup, expected: &Expected) -> Result<(), String> {
+pub fn check(disk: &Arc<FaultyDisk>, setup: Setup, expected: &Expected) -> Result<(), String> {
     let topic_id = |name: &str| expected.logs.get(name).map(|log| log.topic_id);
     let (directories, mut logs) = open(disk, setup, topic_id)?;
     let mut contents = BTreeMap::new();
@@ -62,7 +62,7 @@ pub fn check(disk: &Arc<HostileDisk>, setup: Setup, expected: &Expected) -> Resu
     for (name, log) in &mut logs {
         log.close_clean().map_err(|error| format!("{name} cannot be closed: {error}"))?;
     }
-    let points: Vec<LogPoint> = logs.values().map(Log::point).collect();
+    let points: Vec<LogCheckpoint> = logs.values().map(Log::checkpoint).collect();
     let clean = directories.finish_clean(&points, 9);
     ensure!(clean == setup.directories, "{clean} directories are clean");
     drop((logs, directories));
@@ -71,7 +71,7 @@ pub fn check(disk: &Arc<HostileDisk>, setup: Setup, expected: &Expected) -> Resu
 }
 
 fn check_same(
-    disk: &Arc<HostileDisk>,
+    disk: &Arc<FaultyDisk>,
     setup: Setup,
     topic_id: impl Fn(&str) -> Option<klamm_types::Uuid>,
     contents: &BTreeMap<String, Vec<Found>>,
@@ -183,8 +183,9 @@ fn check_lookups(log: &Log, found: &[Found]) -> Result<(), String> {
         }
         let batch = BatchRef { header: one.header, bytes: &one.bytes };
         let mut scratch = Scratch::new();
-        let mut records =
-            batch.records(&InflateLimits::default(), &mut scratch).map_err(|error| error.to_string())?;
+        let mut records = batch
+            .records(&DecompressionLimits::default(), &mut scratch)
+            .map_err(|error| error.to_string())?;
         while let Some(record) = records.next() {
             let record = record.map_err(|error| error.to_string())?;
             if record.offset >= start {
@@ -260,7 +261,7 @@ fn check_producers(log: &Log, found: &[Found]) -> Result<(), String> {
 fn is_abort(found: &Found) -> bool {
     let batch = BatchRef { header: found.header, bytes: &found.bytes };
     let mut scratch = Scratch::new();
-    let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+    let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
     let record = records.next().unwrap().unwrap();
     record.key.unwrap() == [0, 0, 0, 0]
 }

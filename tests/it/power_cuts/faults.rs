@@ -15,7 +15,7 @@ use klamm_protocol::messages::create_topics_request::{
 use klamm_record::batches;
 use klamm_storage::Disk as _;
 use klamm_storage::disk::read_small;
-use klamm_test_support::hostile_disk::{Failure, HostileDisk, Survival};
+use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 use tokio::runtime::Runtime;
 
 use super::broker::{connect, exists, start};
@@ -41,7 +41,7 @@ struct Acknowledged {
     /// The partitions whose last batch was refused.
     refused: BTreeSet<i32>,
     /// The disk as it was when the broker was told to stop.
-    before_stop: Arc<HostileDisk>,
+    before_stop: Arc<FaultyDisk>,
 }
 
 impl Acknowledged {
@@ -53,7 +53,7 @@ impl Acknowledged {
             may_recover: false,
             values: BTreeMap::new(),
             refused: BTreeSet::new(),
-            before_stop: HostileDisk::new(),
+            before_stop: FaultyDisk::new(),
         }
     }
 
@@ -83,7 +83,7 @@ async fn create(client: &mut Client) -> i16 {
 }
 
 /// Writes to two directories until one fails, and on. The error says what should not have been.
-async fn work(disk: &Arc<HostileDisk>, told: &mut Acknowledged) -> Result<(), String> {
+async fn work(disk: &Arc<FaultyDisk>, told: &mut Acknowledged) -> Result<(), String> {
     let started = start(disk).await;
     told.failed = disk.failed_call();
     let broker = match started {
@@ -119,7 +119,7 @@ async fn work(disk: &Arc<HostileDisk>, told: &mut Acknowledged) -> Result<(), St
     if told.failed.is_none() && !is_clean { Err("it does not stop".to_owned()) } else { Ok(()) }
 }
 
-fn is_marked(disk: &HostileDisk, directory: &str) -> bool {
+fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
     let mark = format!("{directory}/.kafka_cleanshutdown");
     disk.files(directory.as_ref()).iter().any(|file| *file == *mark)
 }
@@ -142,7 +142,7 @@ async fn write(client: &mut Client, told: &mut Acknowledged, partition: i32) -> 
 
 /// A partition whose log lies in a directory that works is served, with all that was acknowledged.
 async fn check_served(
-    disk: &Arc<HostileDisk>,
+    disk: &Arc<FaultyDisk>,
     client: &mut Client,
     told: &Acknowledged,
     partition: i32,
@@ -172,7 +172,7 @@ fn check_values(told: &Acknowledged, partition: i32, found: &[(i64, Vec<u8>)]) -
     }
 }
 
-async fn check_restart(disk: &Arc<HostileDisk>, told: &Acknowledged) -> Result<(), String> {
+async fn check_restart(disk: &Arc<FaultyDisk>, told: &Acknowledged) -> Result<(), String> {
     let broker = start(disk).await?;
     let mut client = connect(&broker);
     for partition in 0..if told.topic { PARTITIONS } else { 0 } {
@@ -197,7 +197,7 @@ fn guarded(runtime: &Runtime, work: impl Future<Output = Result<(), String>>) ->
 }
 
 /// Lets every `step`th call of a life fail that begins on `disk`, in each way.
-fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<HostileDisk>, &Acknowledged)) {
+fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<FaultyDisk>, &Acknowledged)) {
     let runtime = Runtime::new().unwrap();
     let whole = disk.restart(Survival::Everything);
     guarded(&runtime, work(&whole, &mut before.clone())).unwrap();
@@ -229,7 +229,7 @@ fn fail_everywhere(count: &mut Count, name: &str, (disk, before): (&Arc<HostileD
 fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged() {
     let runtime = Runtime::new().unwrap();
     let mut count = Count::default();
-    let (disk, mut told) = (HostileDisk::new(), Acknowledged::nothing());
+    let (disk, mut told) = (FaultyDisk::new(), Acknowledged::nothing());
     fail_everywhere(&mut count, "first start", (&disk, &told));
     // The lives that begin on what was there are for the long run.
     if seeds(0) > 0 {
@@ -242,7 +242,7 @@ fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged
 }
 
 /// What is served is what was sent, up to where the damage is.
-async fn check_damaged(disk: &Arc<HostileDisk>, told: &Acknowledged) -> Result<(), String> {
+async fn check_damaged(disk: &Arc<FaultyDisk>, told: &Acknowledged) -> Result<(), String> {
     // What is damaged may be what the start needs: then it says so.
     let Ok(broker) = start(disk).await else { return Ok(()) };
     let mut client = connect(&broker);
@@ -260,7 +260,7 @@ async fn check_damaged(disk: &Arc<HostileDisk>, told: &Acknowledged) -> Result<(
 
 /// Whether a byte is of the base offset of a log's last batch, which stands outside the CRC. A recovery takes one that is
 /// larger for what cleaning has left; `klamm verify` is who finds it.
-fn is_last_base_offset(disk: &Arc<HostileDisk>, file: &Path, byte: u64) -> bool {
+fn is_last_base_offset(disk: &Arc<FaultyDisk>, file: &Path, byte: u64) -> bool {
     let bytes = read_small(&**disk, file).unwrap().unwrap();
     let mut end = 0;
     let last = batches(&bytes).map_while(Result::ok).map(|batch| {
@@ -274,12 +274,12 @@ fn is_last_base_offset(disk: &Arc<HostileDisk>, file: &Path, byte: u64) -> bool 
 #[test]
 fn a_bit_that_turned_over_before_a_recovery_is_never_served() {
     let runtime = Runtime::new().unwrap();
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     let mut told = Acknowledged::nothing();
     disk.record();
     guarded(&runtime, work(&disk, &mut told)).unwrap();
     // While the last batch was on its way to the disk: no checkpoint knows of a recovery yet.
-    let moments = disk.moments();
+    let moments = disk.crash_points();
     let last =
         moments.iter().rfind(|moment| moment.call.starts_with("sync") && moment.call.ends_with("0.log"));
     let moment = last.unwrap();

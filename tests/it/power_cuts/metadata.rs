@@ -8,8 +8,8 @@ use std::time::Duration;
 use klamm_config::{BrokerConfig, Layers};
 use klamm_controller::{Controller, ControllerError, ControllerOptions};
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm_storage::{Disk as _, LogHome};
-use klamm_test_support::hostile_disk::{HostileDisk, Moment, Survival};
+use klamm_storage::{Disk as _, LogDirContext};
+use klamm_test_support::faulty_disk::{CrashPoint, FaultyDisk, Survival};
 use klamm_types::{ManualClock, Uuid};
 use tokio::runtime::Runtime;
 
@@ -17,7 +17,7 @@ use super::{Count, panic_text, seeds, survivals};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 
-fn start(disk: &Arc<HostileDisk>, clock: &Arc<ManualClock>) -> Result<Controller, ControllerError> {
+fn start(disk: &Arc<FaultyDisk>, clock: &Arc<ManualClock>) -> Result<Controller, ControllerError> {
     // A snapshot after every few topics, a segment for every append, and nothing is kept that need not be.
     let settings = [
         ("metadata.log.max.record.bytes.between.snapshots", "600"),
@@ -26,7 +26,7 @@ fn start(disk: &Arc<HostileDisk>, clock: &Arc<ManualClock>) -> Result<Controller
     ];
     let flags = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
     Controller::start(ControllerOptions {
-        home: LogHome::new(Arc::<HostileDisk>::clone(disk)),
+        home: LogDirContext::new(Arc::<FaultyDisk>::clone(disk)),
         metadata_dir: "/data".into(),
         metadata_dir_id: Uuid([7; 16]),
         log_dir_ids: vec![Uuid([7; 16])],
@@ -49,7 +49,7 @@ async fn create(controller: &Controller, name: &str) -> i16 {
 }
 
 /// Topics, snapshots and restarts; gives the topics, each with the change after which it was acknowledged.
-async fn work(disk: &Arc<HostileDisk>) -> Vec<(u64, String)> {
+async fn work(disk: &Arc<FaultyDisk>) -> Vec<(u64, String)> {
     let clock = ManualClock::new(NOW_MS);
     let mut told = Vec::new();
     for life in 0..3 {
@@ -71,7 +71,7 @@ async fn work(disk: &Arc<HostileDisk>) -> Vec<(u64, String)> {
     told
 }
 
-async fn check(told: &[(u64, String)], moment: &Moment, survival: Survival) -> Result<(), String> {
+async fn check(told: &[(u64, String)], moment: &CrashPoint, survival: Survival) -> Result<(), String> {
     let disk = moment.restart(survival);
     let clock = ManualClock::new(NOW_MS + 1_000_000);
     let controller = start(&disk, &clock).map_err(|error| error.to_string())?;
@@ -99,14 +99,14 @@ async fn check(told: &[(u64, String)], moment: &Moment, survival: Survival) -> R
 #[test]
 fn metadata_and_its_snapshots_survive_a_power_cut_at_every_call() {
     let runtime = Runtime::new().unwrap();
-    let disk = HostileDisk::new();
-    disk.create_folder("/data".as_ref()).unwrap();
+    let disk = FaultyDisk::new();
+    disk.create_dir("/data".as_ref()).unwrap();
     disk.sync_dir("/".as_ref()).unwrap();
     disk.record();
     let told = runtime.block_on(work(&disk));
-    let moments = disk.moments();
+    let moments = disk.crash_points();
     for call in ["rename", "remove", "sync"] {
-        let is_snapshot = |moment: &&Moment| moment.call.starts_with(call);
+        let is_snapshot = |moment: &&CrashPoint| moment.call.starts_with(call);
         assert!(moments.iter().any(|moment| is_snapshot(&moment)), "no {call} to cut at");
     }
     let mut count = Count { workloads: 1, ..Count::default() };

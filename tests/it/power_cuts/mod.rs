@@ -14,7 +14,7 @@ mod workloads;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use check::check;
-use klamm_test_support::hostile_disk::{Moment, Survival};
+use klamm_test_support::faulty_disk::{CrashPoint, Survival};
 use run::Run;
 
 use crate::random::Random;
@@ -35,7 +35,7 @@ struct Count {
 
 impl Count {
     /// Cuts the power at every moment of a run, in every way.
-    fn cut_everywhere(&mut self, name: &str, run: &Run, moments: &[Moment], seeds: u64) {
+    fn cut_everywhere(&mut self, name: &str, run: &Run, moments: &[CrashPoint], seeds: u64) {
         self.workloads += 1;
         let before = self.broken.len();
         // Without the variable, every third.
@@ -95,7 +95,7 @@ fn nats_2_12_1_a_every_workload_keeps_its_promises_through_a_power_cut_at_every_
         let mut run = Run::new(workloads::setup_of(name));
         run.disk.record();
         workload(&mut run);
-        let moments = run.disk.moments();
+        let moments = run.disk.crash_points();
         count.cut_everywhere(name, &run, &moments, seeds(0));
     }
     count.finish("named workloads");
@@ -109,7 +109,7 @@ fn random_workloads_keep_their_promises_through_power_cuts() {
         let mut run = Run::new(workloads::draw_setup(&mut random));
         run.disk.record();
         workloads::random(&mut run, &mut random);
-        let moments = run.disk.moments();
+        let moments = run.disk.crash_points();
         count.cut_everywhere(&format!("seed {seed}"), &run, &moments, seeds(0).min(1));
     }
     count.finish("random workloads");
@@ -123,7 +123,7 @@ fn recovery_may_be_cut_at_every_call_too() {
         let mut run = Run::new(workloads::setup_of(name));
         run.disk.record();
         workload(&mut run);
-        let moments = run.disk.moments();
+        let moments = run.disk.crash_points();
         let mut random = Random::from_seed(moments.len() as u64);
         for _ in 0..seeds(1).min(moments.len() as u64) {
             let moment = &moments[random.below(moments.len())];
@@ -136,7 +136,7 @@ fn recovery_may_be_cut_at_every_call_too() {
                 count.broken.push(format!("{name}: {moment:?}, {survival:?}: {broken}"));
                 continue;
             }
-            for second in disk.moments().into_iter().step_by(if seeds(0) == 0 { 9 } else { 1 }) {
+            for second in disk.crash_points().into_iter().step_by(if seeds(0) == 0 { 9 } else { 1 }) {
                 count.moments += 1;
                 for survival in survivals(second.change, seeds(0).min(1)) {
                     count.restarts += 1;

@@ -8,12 +8,12 @@ use bytes::{Bytes, BytesMut};
 use klamm_config::TopicConfig;
 use klamm_metadata::PartitionRegistration;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, assign_offsets};
-use klamm_replication::{LogOffsets, Partition, Position, Sent, Surroundings, Taken};
+use klamm_replication::{FetchPosition, FetchedData, FollowerAppend, LogOffsets, Partition, ReplicaContext};
 use klamm_storage::{
-    AppendOrigin, Checkpoint, Disk, EpochEnd, FlushTicket, Log, LogDirectories, LogOptions, LogPoint,
+    AppendOrigin, Checkpoint, Disk, EpochEnd, FlushTicket, Log, LogCheckpoint, LogDirectories, LogOptions,
     StorageError,
 };
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{
     BrokerId, LeaderEpoch, ManualClock, Offset, ProducerEpoch, ProducerId, TopicPartition, Uuid,
 };
@@ -44,11 +44,11 @@ pub fn partition(name: &str) -> TopicPartition {
 }
 
 pub struct Run {
-    pub disk: Arc<HostileDisk>,
+    pub disk: Arc<FaultyDisk>,
     pub setup: Setup,
     pub directories: Option<LogDirectories>,
     partitions: BTreeMap<String, Arc<Partition>>,
-    surroundings: Arc<Surroundings>,
+    surroundings: Arc<ReplicaContext>,
     pub story: Story,
     pub now_ms: i64,
     epochs: BTreeMap<String, i32>,
@@ -59,15 +59,15 @@ pub struct Run {
 
 impl Run {
     pub fn new(setup: Setup) -> Self {
-        let disk = HostileDisk::new();
-        disk.create_folder("/data".as_ref()).unwrap();
+        let disk = FaultyDisk::new();
+        disk.create_dir("/data".as_ref()).unwrap();
         disk.sync_dir("/".as_ref()).unwrap();
         let mut run = Self {
             disk,
             setup,
             directories: None,
             partitions: BTreeMap::new(),
-            surroundings: Arc::new(Surroundings::new(BrokerId(OWN), ManualClock::new(NOW))),
+            surroundings: Arc::new(ReplicaContext::new(BrokerId(OWN), ManualClock::new(NOW))),
             story: Story::default(),
             now_ms: NOW,
             epochs: BTreeMap::new(),
@@ -109,7 +109,7 @@ impl Run {
             leader_epoch: self.epochs[name],
             ..PartitionRegistration::default()
         };
-        assert!(self.partitions[name].assume(&registration));
+        assert!(self.partitions[name].become_leader_or_follower(&registration));
     }
 
     pub fn directories(&self) -> &LogDirectories {
@@ -118,7 +118,7 @@ impl Run {
 
     /// Stops in order.
     pub fn stop(&mut self) {
-        self.partitions.values().for_each(|it| it.with_log_alone(|log| log.close_clean().unwrap()));
+        self.partitions.values().for_each(|it| it.with_log_exclusive(|log| log.close_clean().unwrap()));
         for name in self.partitions.keys().cloned().collect::<Vec<_>>() {
             self.acknowledge(&name);
         }
@@ -132,12 +132,15 @@ impl Run {
         self.directories = None;
     }
 
-    fn points(&self) -> Vec<LogPoint> {
-        self.partitions.values().map(|partition| partition.with_log_anyway(|log| log.point())).collect()
+    fn points(&self) -> Vec<LogCheckpoint> {
+        self.partitions
+            .values()
+            .map(|partition| partition.with_log_unchecked(|log| log.checkpoint()))
+            .collect()
     }
 
     fn with_log<T>(&self, name: &str, act: impl FnOnce(&mut Log) -> T) -> T {
-        self.partitions[name].with_log_anyway(act)
+        self.partitions[name].with_log_unchecked(act)
     }
 
     pub fn create(&mut self, name: &str) {
@@ -161,8 +164,8 @@ impl Run {
         self.topic_ids += 1;
         let unique = Uuid([self.topic_ids; 16]);
         let delete = |log: &mut Log| self.directories().delete_log(log, unique, self.now_ms);
-        partition.with_log_alone(delete).unwrap();
-        self.directories().sync_names();
+        partition.with_log_exclusive(delete).unwrap();
+        self.directories().sync_entries();
         self.story.partitions.get_mut(name).unwrap().gone = Some(gone);
     }
 
@@ -238,12 +241,13 @@ impl Run {
     }
 
     /// The leader has appended the batch, and sends it.
-    fn append_fetched(&self, name: &str, asked: &Position, bytes: &[u8]) -> Offset {
+    fn append_fetched(&self, name: &str, asked: &FetchPosition, bytes: &[u8]) -> Offset {
         let mut sent = BytesMut::from(bytes);
         assign_offsets(&mut sent, asked.fetch_offset, asked.leader_epoch);
-        let sent = Sent { bytes: &sent, high_watermark: Offset(i64::MAX), log_start_offset: Offset(0) };
+        let sent =
+            FetchedData { bytes: &sent, high_watermark: Offset(i64::MAX), log_start_offset: Offset(0) };
         let taken = self.partitions[name].append_fetched(asked, &sent, self.now_ms).unwrap();
-        assert!(matches!(taken, Taken::Done { bytes: 1.., .. }));
+        assert!(matches!(taken, FollowerAppend::Done { bytes: 1.., .. }));
         asked.fetch_offset
     }
 
@@ -254,7 +258,7 @@ impl Run {
     }
 
     /// The other one is elected. What is appended from now on comes from it.
-    pub fn follow(&mut self, name: &str) -> Position {
+    pub fn follow(&mut self, name: &str) -> FetchPosition {
         *self.epochs.get_mut(name).unwrap() += 1;
         self.assume(name, OTHER);
         self.partitions[name].position().unwrap()
@@ -305,10 +309,10 @@ impl Run {
     /// Retention, as housekeeping does it.
     pub fn retain(&mut self, name: &str) {
         let from = self.disk.changes();
-        if self.with_log(name, |log| log.retire(self.now_ms).unwrap()) {
+        if self.with_log(name, |log| log.expire_segments(self.now_ms).unwrap()) {
             self.checkpoint(Checkpoint::LogStartOffset);
         }
-        self.with_log(name, |log| log.delete_retired(self.now_ms).unwrap());
+        self.with_log(name, |log| log.delete_expired_segments(self.now_ms).unwrap());
         self.note_start(name, from);
     }
 
@@ -380,11 +384,11 @@ impl Run {
 
 /// Opens everything, as the broker does: a folder of another topic is put away.
 pub fn open(
-    disk: &Arc<HostileDisk>,
+    disk: &Arc<FaultyDisk>,
     setup: Setup,
     topic_id: impl Fn(&str) -> Option<Uuid>,
 ) -> Result<(LogDirectories, BTreeMap<String, Log>), String> {
-    let dyn_disk: Arc<dyn Disk> = Arc::<HostileDisk>::clone(disk);
+    let dyn_disk: Arc<dyn Disk> = Arc::<FaultyDisk>::clone(disk);
     let directories = LogDirectories::open(&dyn_disk, &setup.paths()).map_err(|error| error.to_string())?;
     let mut ids = 100;
     let new_id = || {
@@ -401,7 +405,7 @@ pub fn open(
         let is_ours = wanted.is_some()
             && (found == wanted || found.is_none() && planned.is_untouched().map_err(failed)?);
         if !is_ours {
-            planned.put_away_as_stray(Uuid(rand())).map_err(failed)?;
+            planned.rename_as_stray(Uuid(rand())).map_err(failed)?;
             continue;
         }
         let (mut log, _) = planned.open(setup.options, NOW).map_err(failed)?;

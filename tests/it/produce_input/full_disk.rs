@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klamm_storage::Disk;
 use klamm_storage::disk::DiskSpace;
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_test_support::faulty_disk::FaultyDisk;
 
 use crate::harness::TestBroker;
 use crate::serving::{klamm, run};
@@ -21,10 +21,10 @@ fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
 async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
     // 64 MiB of a large disk are kept for the node's own files.
     let space = |free_bytes: u64| DiskSpace { total_bytes: 1 << 40, usable_bytes: (64 << 20) + free_bytes };
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     disk.set_space(space(600_000));
     let wrapped = Arc::clone(&disk);
-    let broker = TestBroker::on(1, &[], move |_| Arc::<HostileDisk>::clone(&wrapped) as Arc<dyn Disk>).await;
+    let broker = TestBroker::on(1, &[], move |_| Arc::<FaultyDisk>::clone(&wrapped) as Arc<dyn Disk>).await;
     broker.connect().create_topic("t", partitions, &[]).await;
     let address = broker.node().ready().listeners[0].to_string();
     let commands = tokio::task::spawn_blocking(move || {

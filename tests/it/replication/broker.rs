@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
-use klamm_replication::{Leader, LogOffsets, ReplicaFetch, Standing, Terms};
+use klamm_replication::{BrokerStatus, IsrParams, Leader, LogOffsets, ReplicaFetch};
 use klamm_storage::{EpochEnd, LeaderEpochs};
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -84,7 +84,7 @@ impl Broker {
     }
 
     fn assign(&mut self, epoch: i32, start: i64) {
-        self.epochs.assign_if_younger(LeaderEpoch(epoch), Offset(start));
+        self.epochs.assign_if_newer(LeaderEpoch(epoch), Offset(start));
     }
 
     fn end_of(&self, epoch: LeaderEpoch) -> EpochEnd {
@@ -158,7 +158,7 @@ impl Broker {
         &mut self,
         fetch: &ReplicaFetch,
         (leader_epoch, last_epoch): (i32, i32),
-        standings: &dyn Fn(i32) -> Option<Standing>,
+        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
         now_ms: i64,
     ) -> Body {
         let offsets = self.offsets();
@@ -178,7 +178,7 @@ impl Broker {
         if fetch.fetch_offset > offsets.end {
             return out_of_range;
         }
-        if leader.note_fetch(fetch, &offsets, now_ms, standings).is_err() {
+        if leader.update_follower_fetch_state(fetch, &offsets, now_ms, standings).is_err() {
             return Body::Refused;
         }
         Body::Records { from: fetch.fetch_offset.0, end: offsets.end.0, high_watermark: self.high_watermark }
@@ -187,15 +187,15 @@ impl Broker {
     /// Moves the high watermark of a leader. The records that became committed begin at the offset returned.
     pub fn advance(
         &mut self,
-        terms: &Terms,
-        standings: &dyn Fn(i32) -> Option<Standing>,
+        terms: &IsrParams,
+        standings: &dyn Fn(i32) -> Option<BrokerStatus>,
         flaw: Option<Flaw>,
     ) -> i64 {
         let offsets = self.offsets();
         let before = self.high_watermark;
         if let Role::Leader(leader) = &self.role {
             let terms = match flaw {
-                Some(Flaw::CommitsBelowMinIsr) => Terms { insync_min: 1, ..*terms },
+                Some(Flaw::CommitsBelowMinIsr) => IsrParams { min_isr: 1, ..*terms },
                 _ => *terms,
             };
             let leader = match flaw {
@@ -225,7 +225,7 @@ impl Broker {
                 }
                 match resume(Offset(start), Offset(end), Offset(self.end())) {
                     Resume::TruncateTo(end) => self.truncate(end.0)?,
-                    Resume::StartAt(_) | Resume::GoOn => {}
+                    Resume::StartAt(_) | Resume::Continue => {}
                 }
             }
             Body::Records { from, high_watermark, .. } => {
@@ -263,10 +263,10 @@ impl Broker {
 }
 
 /// A leader that takes its proposal for decided.
-fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<Standing>) -> Leader {
+fn counting_the_proposal(leader: &Leader, standings: &dyn Fn(i32) -> Option<BrokerStatus>) -> Leader {
     let mut decided = leader.clone();
     if let Some(proposal) = leader.proposal(standings) {
-        decided.granted(klamm_replication::Granted {
+        decided.on_isr_committed(klamm_replication::CommittedIsr {
             leader_epoch: leader.epoch(),
             partition_epoch: leader.partition_epoch(),
             isr: proposal.isr.iter().map(|(id, _)| *id).collect(),

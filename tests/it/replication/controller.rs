@@ -5,14 +5,14 @@ use std::rc::Rc;
 
 use klamm_metadata::PartitionRegistration;
 use klamm_protocol::ErrorCode;
-use klamm_replication::{Granted, Proposal, Standing};
+use klamm_replication::{BrokerStatus, CommittedIsr, IsrProposal};
 use klamm_types::LeaderEpoch;
 
 /// The metadata at one moment.
 #[derive(Clone)]
 pub struct View {
     pub partition: PartitionRegistration,
-    pub brokers: BTreeMap<i32, Standing>,
+    pub brokers: BTreeMap<i32, BrokerStatus>,
 }
 
 pub struct Controller {
@@ -34,7 +34,7 @@ impl Controller {
             leader: 1,
             ..PartitionRegistration::default()
         };
-        let standing = |id: &i32| (*id, Standing { epoch: i64::from(*id), is_active: true });
+        let standing = |id: &i32| (*id, BrokerStatus { epoch: i64::from(*id), is_active: true });
         let now = View { partition, brokers: ids.iter().map(standing).collect() };
         Self {
             views: vec![Rc::new(now.clone())],
@@ -75,7 +75,7 @@ impl Controller {
     pub fn register(&mut self, id: i32, was_clean: bool) -> i64 {
         self.next_epoch += 1;
         let epoch = self.next_epoch;
-        *self.stand(id) = Standing { epoch, is_active: false };
+        *self.stand(id) = BrokerStatus { epoch, is_active: false };
         let keep = |it: &i32| *it != id || (self.trusts_unclean_restarts && !was_clean);
         let isr: Vec<i32> = self.now.partition.isr.iter().copied().filter(keep).collect();
         let unclean = if was_clean || self.trusts_unclean_restarts { BTreeSet::new() } else { [id].into() };
@@ -95,7 +95,7 @@ impl Controller {
     }
 
     /// AlterPartition.
-    pub fn alter(&mut self, from: i32, proposal: &Proposal) -> Result<Granted, ErrorCode> {
+    pub fn alter(&mut self, from: i32, proposal: &IsrProposal) -> Result<CommittedIsr, ErrorCode> {
         let partition = &self.now.partition;
         if from != partition.leader || proposal.leader_epoch.0 != partition.leader_epoch {
             return Err(ErrorCode::FencedLeaderEpoch);
@@ -112,14 +112,14 @@ impl Controller {
         }
         self.decide(proposal.isr.iter().map(|(id, _)| *id).collect(), &BTreeSet::new());
         let partition = &self.now.partition;
-        Ok(Granted {
+        Ok(CommittedIsr {
             leader_epoch: LeaderEpoch(partition.leader_epoch),
             partition_epoch: partition.partition_epoch,
             isr: partition.isr.clone(),
         })
     }
 
-    fn stand(&mut self, id: i32) -> &mut Standing {
+    fn stand(&mut self, id: i32) -> &mut BrokerStatus {
         self.now.brokers.get_mut(&id).unwrap()
     }
 

@@ -7,10 +7,12 @@ use klamm_config::TopicConfig;
 use klamm_metadata::PartitionRegistration;
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_replication::{
-    Accepted, Acks, Granted, Isolation, Partition, PartitionError, Position, Proposal, ReadOutcome, ReadSpec,
-    ReplicaFetch, Sent, Surroundings, Taken, Writer,
+    Accepted, Acks, CommittedIsr, FetchPosition, FetchedData, FollowerAppend, Isolation, IsrProposal,
+    Partition, PartitionError, ReadOutcome, ReadSpec, ReplicaContext, ReplicaFetch, Writer,
 };
-use klamm_storage::{AppendError, EpochEnd, Log, LogHome, LogOptions, Opening, RealDisk, VerificationGuard};
+use klamm_storage::{
+    AppendError, EpochEnd, Log, LogDirContext, LogOptions, RealDisk, VerificationGuard, VerificationRequest,
+};
 use klamm_types::{
     BrokerId, LeaderEpoch, ManualClock, Offset, ProducerEpoch, ProducerId, TopicPartition, Uuid,
 };
@@ -21,7 +23,7 @@ const NOW_MS: i64 = 1_800_000_000_000;
 struct Replica {
     node: i32,
     partition: Arc<Partition>,
-    surroundings: Arc<Surroundings>,
+    surroundings: Arc<ReplicaContext>,
     folder: tempfile::TempDir,
 }
 
@@ -48,10 +50,10 @@ impl Replica {
     fn new(node: i32) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
-        let home = LogHome::new(RealDisk::new());
+        let home = LogDirContext::new(RealDisk::new());
         let (path, options) = (folder.path().join("t-0"), LogOptions::default());
         let log = Log::create(&home, &path, id.clone(), None, options, NOW_MS).unwrap();
-        let surroundings = Arc::new(Surroundings::new(BrokerId(node), ManualClock::new(NOW_MS)));
+        let surroundings = Arc::new(ReplicaContext::new(BrokerId(node), ManualClock::new(NOW_MS)));
         let config = Arc::new(TopicConfig { min_insync_replicas: 2, ..TopicConfig::default() });
         let partition = Partition::new(id, Uuid([1; 16]), Arc::clone(&surroundings), config, log);
         Self { node, partition, surroundings, folder }
@@ -61,7 +63,7 @@ impl Replica {
         self.partition.append(&batch(values), Acks::All, -1, NOW_MS)
     }
 
-    fn position(&self) -> Position {
+    fn position(&self) -> FetchPosition {
         self.partition.position().unwrap()
     }
 
@@ -98,15 +100,15 @@ impl Replica {
     }
 
     fn end(&self) -> i64 {
-        self.partition.with_log_anyway(|log| log.log_end_offset().0)
+        self.partition.with_log_unchecked(|log| log.log_end_offset().0)
     }
 
     fn high_watermark(&self) -> i64 {
-        self.partition.with_log_anyway(|log| log.high_watermark().0)
+        self.partition.with_log_unchecked(|log| log.high_watermark().0)
     }
 
     fn bytes(&self) -> Bytes {
-        self.partition.with_log_anyway(|log| {
+        self.partition.with_log_unchecked(|log| {
             let read = log.read(log.log_start_offset(), log.log_end_offset(), 1 << 20, true).unwrap();
             read.region.read().unwrap()
         })
@@ -134,14 +136,14 @@ fn bytes_of(outcome: &ReadOutcome) -> Bytes {
     outcome.region.as_ref().map_or_else(Bytes::new, |region| region.read().unwrap())
 }
 
-fn sent<'a>(bytes: &'a [u8], outcome: &ReadOutcome) -> Sent<'a> {
-    Sent { bytes, high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset }
+fn sent<'a>(bytes: &'a [u8], outcome: &ReadOutcome) -> FetchedData<'a> {
+    FetchedData { bytes, high_watermark: outcome.high_watermark, log_start_offset: outcome.log_start_offset }
 }
 
 fn pair() -> (Replica, Replica) {
     let (one, two) = (Replica::new(1), Replica::new(2));
     for replica in [&one, &two] {
-        assert!(replica.partition.assume(&registration(1, 1, &[1, 2])));
+        assert!(replica.partition.become_leader_or_follower(&registration(1, 1, &[1, 2])));
     }
     (one, two)
 }
@@ -202,9 +204,9 @@ fn too_few_in_sync_take_nothing_and_acknowledge_nothing() {
     assert!(leader.partition.check_in_sync().is_ok());
     let mut alone = registration(1, 1, &[1]);
     alone.partition_epoch = 2;
-    assert!(!leader.partition.assume(&alone));
-    assert!(matches!(leader.append(&["b"]), Err(PartitionError::TooFewInSync { in_sync: 1, min: 2 })));
-    assert!(matches!(leader.partition.check_in_sync(), Err(PartitionError::TooFewAfterAppend)));
+    assert!(!leader.partition.become_leader_or_follower(&alone));
+    assert!(matches!(leader.append(&["b"]), Err(PartitionError::NotEnoughReplicas { in_sync: 1, min: 2 })));
+    assert!(matches!(leader.partition.check_in_sync(), Err(PartitionError::NotEnoughReplicasAfterAppend)));
     assert!(leader.partition.append(&batch(&["c"]), Acks::Leader, -1, NOW_MS).is_ok());
     assert_eq!(leader.high_watermark(), 1, "what one replica has is not committed");
 }
@@ -219,12 +221,14 @@ fn a_change_of_who_is_in_sync_counts_once_whether_the_answer_or_the_image_comes_
     let epoch = LeaderEpoch(1);
     let hears_answer = |partition_epoch: i32, isr: &[i32]| {
         let proposal =
-            Proposal { leader_epoch: epoch, partition_epoch: partition_epoch - 1, isr: Vec::new() };
-        let granted = Granted { leader_epoch: epoch, partition_epoch, isr: isr.to_vec() };
-        leader.partition.answered(&proposal, Ok(granted));
+            IsrProposal { leader_epoch: epoch, partition_epoch: partition_epoch - 1, isr: Vec::new() };
+        let granted = CommittedIsr { leader_epoch: epoch, partition_epoch, isr: isr.to_vec() };
+        leader.partition.handle_alter_partition_result(&proposal, Ok(granted));
     };
     let sees_image = |partition_epoch: i32, isr: &[i32]| {
-        leader.partition.assume(&PartitionRegistration { partition_epoch, ..registration(1, 1, isr) });
+        leader
+            .partition
+            .become_leader_or_follower(&PartitionRegistration { partition_epoch, ..registration(1, 1, isr) });
     };
     sees_image(2, &[1]);
     hears_answer(2, &[1]);
@@ -237,11 +241,14 @@ fn a_change_of_who_is_in_sync_counts_once_whether_the_answer_or_the_image_comes_
 #[test]
 fn kip_320_who_asks_with_another_leader_epoch_is_told() {
     let (leader, follower) = pair();
-    leader.partition.assume(&registration(1, 3, &[1, 2]));
+    leader.partition.become_leader_or_follower(&registration(1, 3, &[1, 2]));
     assert!(matches!(follower.ask(&leader), Err(PartitionError::FencedLeaderEpoch { .. })));
-    follower.partition.assume(&registration(1, 4, &[1, 2]));
+    follower.partition.become_leader_or_follower(&registration(1, 4, &[1, 2]));
     assert!(matches!(follower.ask(&leader), Err(PartitionError::UnknownLeaderEpoch { .. })));
-    assert!(!leader.partition.assume(&registration(2, 2, &[1, 2])), "an older registration changes nothing");
+    assert!(
+        !leader.partition.become_leader_or_follower(&registration(2, 2, &[1, 2])),
+        "an older registration changes nothing"
+    );
     assert!(leader.partition.is_leader());
 }
 
@@ -253,19 +260,19 @@ fn kafka_6361_logs_that_went_apart_come_together_byte_for_byte() {
     // The first leads on alone, and the second takes over without its records; then the same the other way round.
     one.append(&["one, lost"]).unwrap();
     one.append(&["one, lost as well"]).unwrap();
-    two.partition.assume(&registration(2, 2, &[2]));
+    two.partition.become_leader_or_follower(&registration(2, 2, &[2]));
     two.partition.append(&batch(&["two"]), Acks::Leader, -1, NOW_MS).unwrap();
-    one.partition.assume(&registration(1, 3, &[1]));
+    one.partition.become_leader_or_follower(&registration(1, 3, &[1]));
     one.partition.append(&batch(&["one again"]), Acks::Leader, -1, NOW_MS).unwrap();
-    two.partition.assume(&registration(2, 4, &[2]));
+    two.partition.become_leader_or_follower(&registration(2, 4, &[2]));
     two.partition.append(&batch(&["two again"]), Acks::Leader, -1, NOW_MS).unwrap();
-    one.partition.assume(&registration(2, 4, &[2]));
+    one.partition.become_leader_or_follower(&registration(2, 4, &[2]));
     for _ in 0..8 {
         one.fetch(&two);
     }
     assert_eq!(one.bytes(), two.bytes());
     assert_eq!(one.end(), 3);
-    let epochs = |replica: &Replica| replica.partition.with_log_anyway(|log| log.leader_epochs().clone());
+    let epochs = |replica: &Replica| replica.partition.with_log_unchecked(|log| log.leader_epochs().clone());
     assert_eq!(epochs(&one), epochs(&two));
 }
 
@@ -287,13 +294,13 @@ fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
     }
     assert_eq!(leader.bytes(), follower.bytes());
     // What is of a younger epoch than the leader's is not this leader's.
-    leader.partition.assume(&registration(1, 2, &[1, 2]));
+    leader.partition.become_leader_or_follower(&registration(1, 2, &[1, 2]));
     leader.append(&["younger"]).unwrap();
     let asked = follower.position();
     let younger = leader.bytes().slice(follower.bytes().len()..);
     let outcome = ReadOutcome { high_watermark: Offset(2), ..outcome };
     let taken = follower.partition.append_fetched(&asked, &sent(&younger, &outcome), NOW_MS).unwrap();
-    assert_eq!((taken, follower.end()), (Taken::Done { bytes: 0, must_flush: false }, 2));
+    assert_eq!((taken, follower.end()), (FollowerAppend::Done { bytes: 0, must_flush: false }, 2));
 }
 
 /// What lies before the CRC and the format's version is no part of what it covers.
@@ -331,9 +338,9 @@ fn an_answer_of_an_earlier_leader_does_nothing() {
     leader.append(&["a"]).unwrap();
     let asked = follower.position();
     let outcome = follower.ask(&leader).unwrap();
-    follower.partition.assume(&registration(1, 2, &[1, 2]));
+    follower.partition.become_leader_or_follower(&registration(1, 2, &[1, 2]));
     let taken = follower.partition.append_fetched(&asked, &sent(&bytes_of(&outcome), &outcome), NOW_MS);
-    assert_eq!((taken.unwrap(), follower.end()), (Taken::Ignored, 0));
+    assert_eq!((taken.unwrap(), follower.end()), (FollowerAppend::Ignored, 0));
     let nothing = EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset(0) };
     assert_eq!(follower.partition.truncate_diverging(&asked, nothing, NOW_MS).unwrap(), None);
 }
@@ -347,7 +354,7 @@ fn a_new_follower_begins_in_the_middle_of_a_batch_where_the_leaders_log_starts_t
     assert_eq!(leader.partition.delete_records_before(Some(Offset(2))).unwrap(), Offset(2));
     assert_eq!(leader.partition.low_watermark().unwrap(), Some(Offset(2)), "nobody is known to be alive");
     let fresh = Replica::new(2);
-    fresh.partition.assume(&registration(1, 1, &[1, 2]));
+    fresh.partition.become_leader_or_follower(&registration(1, 1, &[1, 2]));
     assert!(fresh.ask(&leader).is_err(), "it has nothing that the leader still has");
     let asked = fresh.position();
     let offsets = klamm_replication::LogOffsets {
@@ -360,7 +367,7 @@ fn a_new_follower_begins_in_the_middle_of_a_batch_where_the_leaders_log_starts_t
     fresh.fetch(&leader);
     fresh.fetch(&leader);
     assert_eq!(fresh.bytes(), leader.bytes());
-    let start = fresh.partition.with_log_anyway(|log| log.log_start_offset());
+    let start = fresh.partition.with_log_unchecked(|log| log.log_start_offset());
     assert_eq!((start, fresh.end(), fresh.high_watermark()), (Offset(2), 3, 3));
 }
 
@@ -376,8 +383,12 @@ fn transactional(epoch: i16, base_sequence: i32) -> Bytes {
 
 impl Replica {
     fn begin(&self, epoch: i16) -> Result<Option<VerificationGuard>, PartitionError> {
-        let opening =
-            Opening { producer_id: PRODUCER, epoch: ProducerEpoch(epoch), sequence: 0, bumps_epoch: true };
+        let opening = VerificationRequest {
+            producer_id: PRODUCER,
+            epoch: ProducerEpoch(epoch),
+            sequence: 0,
+            bumps_epoch: true,
+        };
         self.partition.begin_verification(&opening, NOW_MS)
     }
 
@@ -392,7 +403,7 @@ impl Replica {
     }
 
     fn last_stable(&self) -> i64 {
-        self.partition.with_log_anyway(|log| log.last_stable_offset().0)
+        self.partition.with_log_unchecked(|log| log.last_stable_offset().0)
     }
 }
 
@@ -406,7 +417,7 @@ fn an_open_transaction_goes_on_with_the_next_leader() {
     two.fetch(&one);
     assert_eq!((two.high_watermark(), two.last_stable()), (1, 0));
     for replica in [&one, &two] {
-        replica.partition.assume(&registration(2, 2, &[1, 2]));
+        replica.partition.become_leader_or_follower(&registration(2, 2, &[1, 2]));
     }
     assert_eq!(two.begin(0).unwrap(), None, "it has records here");
     two.append_by(Writer::Transaction(None), &transactional(0, 1)).unwrap();
@@ -428,7 +439,7 @@ fn a_marker_that_is_cut_off_leaves_its_transaction_open() {
     two.fetch(&one);
     one.end_transaction(1);
     for replica in [&one, &two] {
-        replica.partition.assume(&registration(2, 2, &[1, 2]));
+        replica.partition.become_leader_or_follower(&registration(2, 2, &[1, 2]));
     }
     two.append(&["in the place of the marker"]).unwrap();
     for _ in 0..4 {
@@ -448,14 +459,14 @@ fn a_guard_from_an_earlier_office_is_void_where_another_leader_ended_the_transac
     let (one, two) = pair();
     let guard = one.begin(0).unwrap();
     for replica in [&one, &two] {
-        replica.partition.assume(&registration(2, 2, &[1, 2]));
+        replica.partition.become_leader_or_follower(&registration(2, 2, &[1, 2]));
     }
     two.end_transaction(1);
     for _ in 0..2 {
         one.fetch(&two);
     }
     for replica in [&one, &two] {
-        replica.partition.assume(&registration(1, 3, &[1, 2]));
+        replica.partition.become_leader_or_follower(&registration(1, 3, &[1, 2]));
     }
     let late = one.append_by(Writer::Transaction(guard), &transactional(0, 0));
     assert!(matches!(late, Err(PartitionError::Append(AppendError::InvalidProducerEpoch { .. }))));

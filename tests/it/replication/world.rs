@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use klamm_protocol::ErrorCode;
-use klamm_replication::{After, Granted, Proposal, ReplicaFetch, Standing, Terms};
+use klamm_replication::{
+    AlterPartitionOutcome, BrokerStatus, CommittedIsr, IsrParams, IsrProposal, ReplicaFetch,
+};
 use klamm_types::Offset;
 
 use super::broker::{Body, Broker, LAG_MAX_MS, Record, Role};
@@ -32,8 +34,8 @@ pub enum Flaw {
 enum Message {
     Fetch { to: i32, fetch: ReplicaFetch, number: u64, leader_epoch: i32, last_epoch: i32 },
     Answer { from: i32, to: i32, number: u64, body: Body },
-    Alter { from: i32, epoch: i64, proposal: Proposal },
-    Altered { to: i32, epoch: i64, partition_epoch: i32, answer: Result<Granted, ErrorCode> },
+    Alter { from: i32, epoch: i64, proposal: IsrProposal },
+    Altered { to: i32, epoch: i64, partition_epoch: i32, answer: Result<CommittedIsr, ErrorCode> },
 }
 
 pub struct World {
@@ -131,8 +133,8 @@ impl World {
         Rc::clone(&self.controller.views[self.brokers[id as usize - 1].view])
     }
 
-    fn terms(&self) -> Terms {
-        Terms { now_ms: self.now_ms, lag_max_ms: LAG_MAX_MS, insync_min: self.min_isr }
+    fn terms(&self) -> IsrParams {
+        IsrParams { now_ms: self.now_ms, lag_max_ms: LAG_MAX_MS, min_isr: self.min_isr }
     }
 
     fn step(&mut self) {
@@ -333,10 +335,10 @@ impl World {
                     && let Role::Leader(leader) = &mut broker.role
                 {
                     let after = match answer {
-                        Ok(granted) => leader.granted(granted),
-                        Err(code) => leader.refused(partition_epoch, code),
+                        Ok(granted) => leader.on_isr_committed(granted),
+                        Err(code) => leader.on_isr_rejected(partition_epoch, code),
                     };
-                    if after == After::Again {
+                    if after == AlterPartitionOutcome::Retry {
                         broker.sent_proposal = None;
                     }
                     self.advance(to);
@@ -402,9 +404,9 @@ impl World {
             // The incarnation is read from the metadata of now, the offset from the fetch of then.
             let broker_epoch = view.brokers[&fetch.replica].epoch;
             let forged = ReplicaFetch { broker_epoch, ..fetch };
-            let _ = leader.note_fetch(&forged, &offsets, now_ms, &standings);
+            let _ = leader.update_follower_fetch_state(&forged, &offsets, now_ms, &standings);
         }
-        leader.propose_expansion(fetch.replica, &offsets, &standings);
+        leader.maybe_expand_isr(fetch.replica, &offsets, &standings);
         self.advance(id);
     }
 
@@ -413,7 +415,7 @@ impl World {
         let broker = self.at(id);
         let offsets = broker.offsets();
         if let Role::Leader(leader) = &mut broker.role {
-            leader.propose_shrink(&offsets, &terms);
+            leader.maybe_shrink_isr(&offsets, &terms);
         }
         self.advance(id);
     }
@@ -430,7 +432,7 @@ impl World {
             return;
         }
         let view = self.view_of(id);
-        let standings = |id: i32| -> Option<Standing> { view.brokers.get(&id).copied() };
+        let standings = |id: i32| -> Option<BrokerStatus> { view.brokers.get(&id).copied() };
         let broker = self.at(id);
         let epoch = broker.epoch;
         let Role::Leader(leader) = &broker.role else { return };

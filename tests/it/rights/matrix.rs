@@ -76,11 +76,11 @@ use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as WriteState;
 use klamm_protocol::messages::write_txn_markers_request as markers;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
-use klamm_security::rights::Operation::{
+use klamm_security::authorization::Operation::{
     self, All, Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
     IdempotentWrite, Read, Write,
 };
-use klamm_security::rights::ResourceType::{self, Cluster, Group, Topic, TransactionalId, User};
+use klamm_security::authorization::ResourceType::{self, Cluster, Group, Topic, TransactionalId, User};
 use klamm_types::Uuid;
 
 use super::{Right, allow, connect, find, guarded, transactional};
@@ -182,7 +182,7 @@ fn topic(name: &str) -> Vec<CreatableTopic> {
 }
 
 fn share_state<A: StateApi>() -> A {
-    A::asking("g", vec![((Uuid([7; 16]), 0), State::default())])
+    A::build_request("g", vec![((Uuid([7; 16]), 0), State::default())])
 }
 
 fn txn_topic() -> Vec<AddPartitionsToTxnTopic> {

@@ -13,7 +13,7 @@ use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsReque
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_security::Principal;
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use crate::harness::{Client, TestBroker, now_ms};

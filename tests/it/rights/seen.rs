@@ -16,8 +16,8 @@ use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
-use klamm_security::rights::Operation::{Create, Describe, Read, Write};
-use klamm_security::rights::ResourceType::{Cluster, Group, Topic, TransactionalId};
+use klamm_security::authorization::Operation::{Create, Describe, Read, Write};
+use klamm_security::authorization::ResourceType::{Cluster, Group, Topic, TransactionalId};
 use klamm_types::Uuid;
 
 use super::{allow, connect, find, guarded, transactional};

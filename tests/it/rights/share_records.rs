@@ -3,7 +3,7 @@
 use klamm_protocol::messages::share_fetch_request::{
     AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest,
 };
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use super::{allow, connect, guarded};
 use crate::harness::name_of;

@@ -1,7 +1,7 @@
 //! Consumers: they fetch what their heartbeats assign, take their time, say anything of their records, and die.
 
-use klamm_coordinator::share::Verdict;
-use klamm_coordinator::{Answer, Request};
+use klamm_coordinator::share::AcknowledgeType;
+use klamm_coordinator::{Request, Response};
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 
 use super::world::{GROUP, PARTITIONS, TOPIC, World};
@@ -72,7 +72,7 @@ impl World {
             ..Default::default()
         });
         let hear = move |world: &mut Self, answer| {
-            let Answer::ShareGroupHeartbeat(response) = answer else { panic!("{answer:?}") };
+            let Response::ShareGroupHeartbeat(response) = answer else { panic!("{answer:?}") };
             let member = &mut world.consumers[consumer];
             if member.heartbeats != heartbeats {
                 return;
@@ -115,12 +115,12 @@ impl World {
         self.within(longest_ms, move |world| {
             let usual = world.verdict();
             let verdict = |offset| match offset % POISON {
-                0 => (offset, Verdict::Release),
+                0 => (offset, AcknowledgeType::Release),
                 _ if world.random.one_in(3) => (offset, world.verdict()),
                 _ => (offset, usual),
             };
             let said: Vec<_> = offsets.into_iter().map(verdict).collect();
-            let kept = said.iter().filter(|it| it.1 == Verdict::Renew).map(|it| it.0).collect();
+            let kept = said.iter().filter(|it| it.1 == AcknowledgeType::Renew).map(|it| it.0).collect();
             world.process(consumer, epoch, kept);
             // Some clients take their acknowledgements to the next leader.
             let to = if world.fails(3) { world.successor_of(epoch) } else { epoch };
@@ -128,12 +128,12 @@ impl World {
         });
     }
 
-    fn verdict(&mut self) -> Verdict {
+    fn verdict(&mut self) -> AcknowledgeType {
         match self.random.below(10) {
-            0 => Verdict::Reject,
-            1..3 => Verdict::Release,
-            3..5 => Verdict::Renew,
-            _ => Verdict::Accept,
+            0 => AcknowledgeType::Reject,
+            1..3 => AcknowledgeType::Release,
+            3..5 => AcknowledgeType::Renew,
+            _ => AcknowledgeType::Accept,
         }
     }
 }

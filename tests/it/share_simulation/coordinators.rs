@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use klamm_coordinator::share::Progress;
-use klamm_coordinator::share::state::{self, Operation, Refusal, State, StateRecord};
-use klamm_coordinator::{self as group, StateChange, StateErrand, Token};
+use klamm_coordinator::share::state::{self, Operation, State, StateError, StateRecord};
+use klamm_coordinator::{self as group, StateChange, StateTask, Token};
 use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
@@ -23,7 +23,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 const GROUPS: usize = 0;
 const STATES: usize = 1;
 
-type Hear = Box<dyn FnOnce(&mut World, group::Answer)>;
+type Hear = Box<dyn FnOnce(&mut World, group::Response)>;
 
 #[derive(Default)]
 pub struct Coordinators {
@@ -116,9 +116,9 @@ impl World {
 
     fn step_states<R: IntoIterator<Item = StateRecord>, T>(
         &mut self,
-        step: impl FnOnce(&mut state::Shard, &state::Surroundings<'_>) -> (R, T),
+        step: impl FnOnce(&mut state::Shard, &state::StepContext<'_>) -> (R, T),
     ) -> T {
-        let around = state::Surroundings {
+        let around = state::StepContext {
             now: self.now,
             image: &self.image,
             settings: &SETTINGS.share.coordinator,
@@ -140,7 +140,7 @@ impl World {
     pub fn ask_states(
         &mut self,
         request: state::Request,
-        hear: impl FnOnce(&mut Self, state::Answer) + 'static,
+        hear: impl FnOnce(&mut Self, state::Response) + 'static,
     ) {
         if self.fails(6) {
             let copy = request.clone();
@@ -157,7 +157,7 @@ impl World {
         });
     }
 
-    fn decide_state(&mut self, mut request: state::Request) -> state::Answer {
+    fn decide_state(&mut self, mut request: state::Request) -> state::Response {
         match self.stored(request.key.partition as usize) {
             Some(stored)
                 if self.has(Flaw::InitializesTwice) && request.operation == Operation::Initialize =>
@@ -169,7 +169,7 @@ impl World {
             _ => {}
         }
         let answer = self.step_states(|shard, around| shard.handle(around, request));
-        self.count("overtaken writes", answer == Err(Refusal::Overtaken));
+        self.count("overtaken writes", answer == Err(StateError::StaleWrite));
         answer
     }
 
@@ -186,37 +186,37 @@ impl World {
         &mut self,
         version: i16,
         request: group::Request,
-        hear: impl FnOnce(&mut Self, group::Answer) + 'static,
+        hear: impl FnOnce(&mut Self, group::Response) + 'static,
     ) {
         let token = Token(self.draw());
         self.coordinators.waiting.insert(token.0, Box::new(hear));
-        let asked = group::Asked { token, client: group::Client::default(), version, request };
+        let asked = group::ClientRequest { token, client: group::Client::default(), version, request };
         self.step_groups(|shard, around| shard.handle(around, asked));
     }
 
     fn step_groups(
         &mut self,
-        step: impl FnOnce(&mut group::Shard, group::Surroundings<'_>) -> group::Effects,
+        step: impl FnOnce(&mut group::Shard, group::StepContext<'_>) -> group::Effects,
     ) {
-        let around = group::Surroundings {
+        let around = group::StepContext {
             now: self.now,
             image: &self.image,
             settings: &SETTINGS,
             record_bytes_max: RECORD_BYTES_MAX,
-            draw_id: &mut || Uuid(u128::from(self.random.next()).to_be_bytes()),
+            generate_id: &mut || Uuid(u128::from(self.random.next()).to_be_bytes()),
         };
         let effects = step(&mut self.coordinators.groups, around);
         self.append(GROUPS, effects.batches(self.now.wall_ms, Compression::NONE, RECORD_BYTES_MAX).unwrap());
         self.when_committed(GROUPS, move |world| {
-            for (token, answer) in effects.answers {
+            for (token, answer) in effects.responses {
                 let hear = world.coordinators.waiting.remove(&token.0).unwrap();
                 world.send(|world| hear(world, answer));
             }
-            effects.errands.iter().for_each(|errand| world.run_errand(errand));
+            effects.state_tasks.iter().for_each(|errand| world.run_errand(errand));
         });
     }
 
-    fn run_errand(&mut self, errand: &StateErrand) {
+    fn run_errand(&mut self, errand: &StateTask) {
         let report = Rc::new(RefCell::new(errand.report()));
         for (&place, change) in &errand.changes {
             let StateChange::Initialize(start_offset) = *change else {
@@ -234,7 +234,7 @@ impl World {
             );
         }
         self.after(PATIENCE_MS, move |world| {
-            world.step_groups(|shard, around| shard.hear(around, &report.borrow()));
+            world.step_groups(|shard, around| shard.on_state_task_report(around, &report.borrow()));
         });
     }
 
@@ -254,7 +254,7 @@ impl World {
             ..Default::default()
         };
         self.ask_groups(0, group::Request::AlterShareGroupOffsets(request), move |world, answer| {
-            let group::Answer::AlterShareGroupOffsets(response) = answer else { panic!("{answer:?}") };
+            let group::Response::AlterShareGroupOffsets(response) = answer else { panic!("{answer:?}") };
             if response.error_code == 0
                 && response.responses[0].partitions.iter().all(|it| it.error_code == 0)
             {

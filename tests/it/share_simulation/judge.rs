@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use klamm_config::DeliverySettings;
-use klamm_coordinator::share::Verdict;
+use klamm_coordinator::share::AcknowledgeType;
 
 /// What one leader has done since it read the state.
 #[derive(Default)]
@@ -38,13 +38,13 @@ impl Locks {
     pub fn taken(
         &mut self,
         offset: i64,
-        verdict: Verdict,
+        verdict: AcknowledgeType,
         (consumer, until_ms): (usize, i64),
     ) -> Option<i16> {
         let delivery =
             self.0.get_mut(&offset).filter(|it| it.holder.is_some_and(|holder| holder.0 == consumer))?;
-        delivery.holder = (verdict == Verdict::Renew).then_some((consumer, until_ms));
-        delivery.is_over = matches!(verdict, Verdict::Accept | Verdict::Reject);
+        delivery.holder = (verdict == AcknowledgeType::Renew).then_some((consumer, until_ms));
+        delivery.is_over = matches!(verdict, AcknowledgeType::Accept | AcknowledgeType::Reject);
         Some(delivery.count)
     }
 
@@ -83,16 +83,16 @@ impl Fate {
         (self.count, self.handed_out_in) = (self.count.max(count), self.handed_out_in.max(epoch));
     }
 
-    pub fn taken(&mut self, verdict: Verdict) {
-        self.is_accepted |= verdict == Verdict::Accept;
-        self.is_rejected |= verdict == Verdict::Reject;
+    pub fn taken(&mut self, verdict: AcknowledgeType) {
+        self.is_accepted |= verdict == AcknowledgeType::Accept;
+        self.is_rejected |= verdict == AcknowledgeType::Reject;
     }
 
-    pub fn confirmed(&mut self, offset: i64, verdict: Verdict, count: Option<i16>, epoch: i32) {
+    pub fn confirmed(&mut self, offset: i64, verdict: AcknowledgeType, count: Option<i16>, epoch: i32) {
         match verdict {
-            Verdict::Accept | Verdict::Reject => self.end(offset, epoch),
-            Verdict::Release => self.released_count = self.released_count.max(count.unwrap_or(0)),
-            Verdict::Renew | Verdict::Gap => {}
+            AcknowledgeType::Accept | AcknowledgeType::Reject => self.end(offset, epoch),
+            AcknowledgeType::Release => self.released_count = self.released_count.max(count.unwrap_or(0)),
+            AcknowledgeType::Renew | AcknowledgeType::Gap => {}
         }
     }
 

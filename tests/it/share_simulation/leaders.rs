@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use klamm_coordinator::Now;
-use klamm_coordinator::share::state::{Answer, Operation, Refusal, Request, State};
-use klamm_coordinator::share::{Acknowledgement, Progress, SharePartition, Terms, Verdict, Wanted};
+use klamm_coordinator::share::state::{Operation, Request, Response, State, StateError};
+use klamm_coordinator::share::{
+    AcknowledgeType, Acknowledgement, AcquireRequest, Progress, ShareContext, SharePartition,
+};
 use klamm_protocol::ErrorCode;
 
 use super::consumers::name_of;
@@ -72,12 +74,12 @@ impl World {
     fn step<T>(
         &mut self,
         epoch: usize,
-        step: impl FnOnce(&mut SharePartition, Terms<'_>, Reading<'_>) -> T,
+        step: impl FnOnce(&mut SharePartition, ShareContext<'_>, Reading<'_>) -> T,
     ) -> Option<T> {
         let ahead_ms = if self.has(Flaw::RoundsTimeUp) { (-self.now.wall_ms).rem_euclid(10) } else { 0 };
         let leader = &mut self.leaders[epoch];
         let now = Now { wall_ms: self.now.wall_ms - leader.behind_ms + ahead_ms, ..self.now };
-        let terms = Terms { now, settings: &self.delivery, delays: self.delays };
+        let terms = ShareContext { now, settings: &self.delivery, delays: self.delays };
         let reading =
             Reading { log: &self.partitions[leader.partition].log, room: 0, reads: 0, sent: Vec::new() };
         Some(step(leader.share.as_mut()?, terms, reading))
@@ -108,17 +110,17 @@ impl World {
         self.ask_states(Request { operation, key, state }, move |world, answer| {
             world.persisted(epoch, sequence, answer);
         });
-        let silence = Err(Refusal::Code(ErrorCode::CoordinatorNotAvailable));
+        let silence = Err(StateError::Code(ErrorCode::CoordinatorNotAvailable));
         self.after(PATIENCE_MS, move |world| world.persisted(epoch, sequence, silence));
     }
 
-    fn persisted(&mut self, epoch: usize, sequence: i64, answer: Answer) {
+    fn persisted(&mut self, epoch: usize, sequence: i64, answer: Response) {
         let is_stored = answer.is_ok() || self.has(Flaw::ForgetsFailedWrites);
         let leader = &mut self.leaders[epoch];
         let Some(receipts) = leader.under_way.take_if(|_| leader.sequence == sequence) else { return };
         (leader.is_confirmed, leader.asleep_until_ms) = (is_stored, 0);
         leader.share.iter_mut().for_each(|share| share.end_write(is_stored));
-        match answer.map_err(Refusal::code) {
+        match answer.map_err(StateError::code) {
             Ok(state) if leader.share.is_none() => self.resume(epoch, state),
             Ok(_) => receipts.into_iter().for_each(|confirm| confirm(self)),
             Err(ErrorCode::CoordinatorNotAvailable) => {}
@@ -184,7 +186,8 @@ impl World {
 
     fn acquire(&mut self, epoch: usize, consumer: usize) -> Option<Vec<i64>> {
         let (records_max, is_strict) = (1 + self.random.below(16) as i64, self.random.one_in(2));
-        let wanted = Wanted { member: &name_of(consumer).into(), records_max, batch_size: 4, is_strict };
+        let wanted =
+            AcquireRequest { member: &name_of(consumer).into(), records_max, batch_size: 4, is_strict };
         let (room, is_readable) = (1 + self.random.below(8), !self.fails(20));
         let reads = if is_readable { usize::MAX } else { self.random.below(6) };
         let (was_written, acquisition, sent) = self.step(epoch, |share, terms, reading| {
@@ -226,15 +229,16 @@ impl World {
     }
 
     /// A ShareAcknowledge has arrived.
-    pub fn acknowledge(&mut self, epoch: usize, consumer: usize, said: &[(i64, Verdict)]) {
+    pub fn acknowledge(&mut self, epoch: usize, consumer: usize, said: &[(i64, AcknowledgeType)]) {
         let ranges = said.chunk_by(|one, next| (one.0 + 1, one.1) == *next);
         let ranges = ranges.map(|same| Acknowledgement {
             first: same[0].0,
             last: same[same.len() - 1].0,
             verdict: same[0].1,
         });
-        let ranges: Vec<_> =
-            ranges.filter(|it| it.verdict != Verdict::Renew || !self.has(Flaw::IgnoresRenewals)).collect();
+        let ranges: Vec<_> = ranges
+            .filter(|it| it.verdict != AcknowledgeType::Renew || !self.has(Flaw::IgnoresRenewals))
+            .collect();
         let outcome = self.step(epoch, |share, terms, _| {
             (share.start_offset(), share.acknowledge(&name_of(consumer), &ranges, terms), share.is_written())
         });
@@ -261,7 +265,7 @@ impl World {
             let confirm = move |world: &mut Self| {
                 world.fate(epoch, offset).confirmed(offset, verdict, count, epoch as i32);
                 world.count(
-                    if verdict == Verdict::Renew { "renewals" } else { "confirmed acknowledgements" },
+                    if verdict == AcknowledgeType::Renew { "renewals" } else { "confirmed acknowledgements" },
                     true,
                 );
             };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_coordinator::share::{Acquired, LogBatch, ShareLog, Timed};
+use klamm_coordinator::share::{Acquired, DelayedRecord, LogBatch, ShareLog};
 
 use crate::random::Random;
 
@@ -22,13 +22,13 @@ pub struct Log {
 impl Log {
     /// Appends a batch. Some are so large, or take so many offsets, that a leader meets its limits.
     pub fn produce(&mut self, random: &mut Random, now_ms: i64, has_far_times: bool) {
-        let is_void = random.one_in(8);
-        let count = if is_void && random.one_in(4) { 12_000 } else { 1 + random.below(8) as i64 };
+        let is_skipped = random.one_in(8);
+        let count = if is_skipped && random.one_in(4) { 12_000 } else { 1 + random.below(8) as i64 };
         let (first, last) = (self.end, self.end + count - 1);
         let size = if random.one_in(6) { 1 << 20 } else { 100 };
-        self.batches.insert(last, LogBatch { first, last, size, is_void });
+        self.batches.insert(last, LogBatch { first, last, size, is_skipped });
         self.end = last + 1;
-        for offset in (first..=last).take_while(|_| !is_void) {
+        for offset in (first..=last).take_while(|_| !is_skipped) {
             let time = match random.below(30) {
                 0 if has_far_times => Some(now_ms + FAR_MS),
                 // Coarse, so that many are equal; some are over.
@@ -74,10 +74,14 @@ impl ShareLog for Reading<'_> {
         self.log.batches.range(offset..).next().map(|(_, batch)| *batch)
     }
 
-    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<DelayedRecord>> {
         self.reads = self.reads.checked_sub(1)?;
         let records = self.log.records.range(batch.first..=batch.last);
-        Some(records.filter_map(|(&offset, &time)| Some(Timed { not_before_ms: time?, offset })).collect())
+        Some(
+            records
+                .filter_map(|(&offset, &time)| Some(DelayedRecord { not_before_ms: time?, offset }))
+                .collect(),
+        )
     }
 
     fn send(&mut self, _: LogBatch, records: &[Acquired]) -> bool {

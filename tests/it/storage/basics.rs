@@ -99,7 +99,7 @@ fn reopen_after_torn_write_keeps_acknowledged_batches() {
     bytes.extend_from_slice(&torn[..torn.len() - 1]);
     std::fs::write(&path, bytes).unwrap();
     let (mut log, recovered) = world.reopen_unclean(Offset(0));
-    assert_eq!(recovered.bytes_cut, torn.len() as u64 - 1);
+    assert_eq!(recovered.bytes_truncated, torn.len() as u64 - 1);
     assert_eq!(values(&log).len(), 50);
     assert_eq!(append(&mut log, &batch(&["next"])).base_offset, Offset(50));
     let log = world.reopen_clean(log);

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use klamm_storage::{
-    AppendError, AppendOrigin, Checkpoint, DirectoryError, Disk, Log, LogDirectories, LogOptions, LogPoint,
-    RealDisk, StorageError,
+    AppendError, AppendOrigin, Checkpoint, DirectoryError, Disk, Log, LogCheckpoint, LogDirectories,
+    LogOptions, RealDisk, StorageError,
 };
 use klamm_types::{Offset, Uuid};
 
-use super::hostile::HostileDisk;
+use super::hostile::FaultyDisk;
 use super::world::{EPOCH, NOW, append, append_times, batch, names, partition, sized, values};
 
 struct Node {
@@ -43,7 +43,7 @@ fn open_all(directories: &LogDirectories) -> Vec<Log> {
 
 fn stop(directories: &LogDirectories, mut logs: Vec<Log>) -> usize {
     logs.iter_mut().for_each(|log| log.close_clean().unwrap());
-    let points: Vec<LogPoint> = logs.iter().map(Log::point).collect();
+    let points: Vec<LogCheckpoint> = logs.iter().map(Log::checkpoint).collect();
     directories.finish_clean(&points, 17)
 }
 
@@ -132,7 +132,7 @@ fn kafka_15375_a_start_that_failed_leaves_no_clean_mark() {
 
 #[test]
 fn kafka_10778_after_a_failed_append_nothing_is_appended_in_that_directory() {
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     let faults = Arc::clone(&disk.faults);
     let node = Node::on(disk);
     let directories = node.start(2);
@@ -154,13 +154,13 @@ fn kafka_10778_after_a_failed_append_nothing_is_appended_in_that_directory() {
         }
     }
     assert_eq!(directories.for_new_log().unwrap().path(), *logs[1].directory());
-    let points: Vec<LogPoint> = logs.iter().map(Log::point).collect();
+    let points: Vec<LogCheckpoint> = logs.iter().map(Log::checkpoint).collect();
     assert_eq!(directories.finish_clean(&points, 1), 1);
 }
 
 #[test]
 fn a_failed_sync_takes_the_directory_offline_and_is_never_tried_again() {
-    let disk = HostileDisk::new();
+    let disk = FaultyDisk::new();
     let faults = Arc::clone(&disk.faults);
     let node = Node::on(disk);
     let directories = node.start(1);
@@ -216,7 +216,7 @@ fn kafka_14616_a_log_of_another_topic_id_is_put_away_before_the_new_one_is_made(
     let mut planned = directories.plan(NOW).unwrap();
     let found = planned.pop().unwrap();
     assert_eq!(found.topic_id().unwrap(), Some(Uuid::ONE));
-    let stray = found.put_away_as_stray(Uuid([9; 16])).unwrap();
+    let stray = found.rename_as_stray(Uuid([9; 16])).unwrap();
     assert!(stray.to_str().unwrap().ends_with("-stray"));
     let fresh =
         directories.create_log(partition("t-0"), Some(Uuid([3; 16])), LogOptions::default(), NOW).unwrap();
@@ -244,7 +244,7 @@ fn a_torn_checkpoint_costs_a_recovery_and_no_record() {
     let mut log = create(&directories, "t-0");
     append_times(&mut log, 50, &sized(1_000));
     log.flush().unwrap();
-    directories.write_checkpoint(Checkpoint::RecoveryPoint, &[log.point()]);
+    directories.write_checkpoint(Checkpoint::RecoveryPoint, &[log.checkpoint()]);
     drop((log, directories));
     std::fs::write(node.paths(1)[0].join("recovery-point-offset-checkpoint"), "0\n5\nt-0").unwrap();
     let logs = open_all(&node.start(1));
@@ -258,7 +258,7 @@ fn a_checkpoint_gathered_before_a_cut_leaves_the_recovery_point_where_the_cut_pu
     let mut log = create(&directories, "t-0");
     append_times(&mut log, 9, &batch(&["a"]));
     log.flush().unwrap();
-    let gathered = [log.point()];
+    let gathered = [log.checkpoint()];
     directories.write_checkpoint(Checkpoint::RecoveryPoint, &gathered);
     log.truncate_to(Offset(4), NOW).unwrap();
     let recovery_point = || directories.all()[0].hints(&partition("t-0")).recovery_point;
@@ -267,10 +267,10 @@ fn a_checkpoint_gathered_before_a_cut_leaves_the_recovery_point_where_the_cut_pu
     assert_eq!(recovery_point(), Offset(4), "what was gathered before says nothing of it any more");
     append_times(&mut log, 3, &batch(&["b"]));
     log.flush().unwrap();
-    directories.write_checkpoint(Checkpoint::RecoveryPoint, &[log.point()]);
+    directories.write_checkpoint(Checkpoint::RecoveryPoint, &[log.checkpoint()]);
     assert_eq!(recovery_point(), Offset(7));
     // Nor does it of the next log of that name.
-    let gathered = [log.point()];
+    let gathered = [log.checkpoint()];
     directories.delete_log(&mut log, Uuid::ONE, NOW).unwrap();
     drop(create(&directories, "t-0"));
     directories.write_checkpoint(Checkpoint::RecoveryPoint, &gathered);

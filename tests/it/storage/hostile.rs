@@ -32,12 +32,12 @@ impl Faults {
 }
 
 #[derive(Debug)]
-pub struct HostileDisk {
+pub struct FaultyDisk {
     inner: Arc<RealDisk>,
     pub faults: Arc<Faults>,
 }
 
-impl HostileDisk {
+impl FaultyDisk {
     pub fn new() -> Arc<Self> {
         Arc::new(Self { inner: RealDisk::new(), faults: Arc::default() })
     }
@@ -50,7 +50,7 @@ struct HostileFile {
     path: PathBuf,
 }
 
-impl Disk for HostileDisk {
+impl Disk for FaultyDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         if matches!(access, Access::Create | Access::Replace) {
             self.faults.check(&self.faults.writes, path)?;
@@ -67,9 +67,9 @@ impl Disk for HostileDisk {
         self.inner.stat(path)
     }
 
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
         self.faults.check(&self.faults.writes, path)?;
-        self.inner.create_folder(path)
+        self.inner.create_dir(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -81,8 +81,8 @@ impl Disk for HostileDisk {
         self.inner.remove_file(path)
     }
 
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
-        self.inner.remove_folder(path)
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.inner.remove_dir(path)
     }
 
     fn sync_dir(&self, folder: &Path) -> io::Result<()> {

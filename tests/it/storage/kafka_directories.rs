@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 
 use klamm_record::{BatchRef, batches};
 use klamm_storage::{
-    AppendOrigin, Disk, FileKind, Log, LogDirectories, LogHome, LogOptions, LogPoint, OpenHints, RealDisk,
-    Recovered,
+    AppendOrigin, Disk, FileKind, Log, LogCheckpoint, LogDirContext, LogDirectories, LogOptions, OpenHints,
+    RealDisk, Recovered,
 };
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
@@ -95,7 +95,7 @@ fn a_directory_that_kafka_left_is_opened_without_a_recovery_and_left_as_it_was()
     for (log, _) in &mut logs {
         log.close_clean().unwrap();
     }
-    let points: Vec<LogPoint> = logs.iter().map(|(log, _)| log.point()).collect();
+    let points: Vec<LogCheckpoint> = logs.iter().map(|(log, _)| log.checkpoint()).collect();
     let epoch = directories.clean_broker_epoch().unwrap();
     assert_eq!(directories.finish_clean(&points, epoch), 1);
     drop((logs, directories));
@@ -126,8 +126,8 @@ fn what_kafka_wrote_is_read_whole_through_the_log() {
     let directories = LogDirectories::open(&disk, std::slice::from_ref(&path)).unwrap();
     for (log, _) in open_all(&directories) {
         let mut on_disk = Vec::new();
-        for name in names(log.folder()).iter().filter(|name| name.ends_with(".log")) {
-            on_disk.extend(std::fs::read(log.folder().join(name)).unwrap());
+        for name in names(log.dir()).iter().filter(|name| name.ends_with(".log")) {
+            on_disk.extend(std::fs::read(log.dir().join(name)).unwrap());
         }
         let read = whole(&log);
         // Behind DeleteRecords the first batches are not read.
@@ -165,7 +165,7 @@ fn recover(folder: &Path) -> (tempfile::TempDir, Log, Recovered) {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("t-0");
     copy_folder(folder, &path);
-    let home = LogHome::new(RealDisk::new());
+    let home = LogDirContext::new(RealDisk::new());
     let (log, recovered) =
         Log::open(&home, &path, partition("t-0"), dense(), OpenHints::default(), NOW).unwrap();
     (root, log, recovered)
@@ -180,7 +180,7 @@ fn recovery_of_a_sound_log_changes_nothing_but_what_a_restart_had_left_out_of_an
         }
         let (root, log, recovered) = recover(&folder);
         assert_eq!(
-            (recovered.bytes_cut, recovered.segments_dropped, recovered.fault),
+            (recovered.bytes_truncated, recovered.segments_dropped, recovered.fault),
             (0, 0, None),
             "{name}"
         );
@@ -206,9 +206,9 @@ fn a_killed_kafka_loses_nothing() {
     let high_watermarks = offsets(&testdata("killed").join("replication-offset-checkpoint"));
     for (log, recovered) in open_all(&directories) {
         let name = log.partition();
-        assert_eq!((recovered.bytes_cut, recovered.fault), (0, None), "{name}");
+        assert_eq!((recovered.bytes_truncated, recovered.fault), (0, None), "{name}");
         assert!(high_watermarks.get(name).is_none_or(|mark| log.log_end_offset() >= *mark), "{name}");
-        assert!(!names(log.folder()).iter().any(|file| file.ends_with(".deleted")), "{name}");
+        assert!(!names(log.dir()).iter().any(|file| file.ends_with(".deleted")), "{name}");
         // The same topics were written in the directory that was stopped cleanly.
         if name.topic.as_str().starts_with("codec-") {
             let clean =
@@ -240,7 +240,7 @@ fn damage_that_kafkas_recovery_mends_is_mended_the_same() {
     }
     let (_root, log, recovered) = recover(&testdata("damaged/torn-0"));
     assert!(log.log_end_offset() >= first_batch_end("codec-none-0") && log.log_end_offset() < Offset(34));
-    assert!(recovered.bytes_cut > 0);
+    assert!(recovered.bytes_truncated > 0);
     // Indexes are made again, whatever stood in them.
     for name in ["index-0", "index-offset-0", "timeindex-0"] {
         let (root, log, _) = recover(&testdata("damaged").join(name));
@@ -262,7 +262,7 @@ fn write_again(name: &str, options: LogOptions, stops: &[i64]) {
     let source = testdata("clean").join(name);
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join(name);
-    let home = LogHome::new(RealDisk::new());
+    let home = LogDirContext::new(RealDisk::new());
     let mut log = Log::create(&home, &path, partition(name), None, options, NOW).unwrap();
     let logs: Vec<String> = names(&source).into_iter().filter(|file| file.ends_with(".log")).collect();
     for file in &logs {

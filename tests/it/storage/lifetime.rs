@@ -577,7 +577,7 @@ fn a_preallocated_log_is_cut_when_it_is_left() {
     assert_eq!(std::fs::metadata(&file).unwrap().len(), 100_000);
     drop(log);
     let (log, recovered) = world.reopen_unclean(Offset(0));
-    assert_eq!((log.log_end_offset(), recovered.bytes_cut > 90_000), (Offset(1), true));
+    assert_eq!((log.log_end_offset(), recovered.bytes_truncated > 90_000), (Offset(1), true));
     let mut log = world.reopen_clean(log);
     append(&mut log, &batch(&["b"]));
     log.close_clean().unwrap();

@@ -4,7 +4,7 @@
 use std::io::Write as _;
 
 use klamm_record::{
-    BatchBuilder, BatchHeader, Codec, Compression, InflateLimits, ProducerState, Scratch, batches,
+    BatchBuilder, BatchHeader, Codec, Compression, DecompressionLimits, ProducerState, Scratch, batches,
 };
 use klamm_storage::{AppendOrigin, Log, TimestampOffset};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
@@ -186,7 +186,7 @@ impl Run {
     fn stop_clean(&mut self) {
         self.log.close_clean().unwrap();
         let (log, recovered) = self.world.open(clean_hints(&self.log));
-        assert_eq!(recovered.bytes_cut, 0);
+        assert_eq!(recovered.bytes_truncated, 0);
         self.log = log;
     }
 
@@ -236,7 +236,7 @@ fn decode(header: &BatchHeader, bytes: &[u8]) -> Vec<Entry> {
     let batch = klamm_record::BatchRef { header: *header, bytes };
     batch.check_crc().unwrap();
     let mut scratch = Scratch::new();
-    let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+    let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
     let mut entries = Vec::new();
     while let Some(record) = records.next() {
         let record = record.unwrap();

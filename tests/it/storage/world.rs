@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_record::{BatchBuilder, Compression, InflateLimits, ProducerState, Scratch, batches};
-use klamm_storage::{AppendOrigin, Appended, Disk, Log, LogHome, LogOptions, OpenHints, RealDisk, Recovered};
+use klamm_record::{BatchBuilder, Compression, DecompressionLimits, ProducerState, Scratch, batches};
+use klamm_storage::{
+    AppendOrigin, Appended, Disk, Log, LogDirContext, LogOptions, OpenHints, RealDisk, Recovered,
+};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 
 pub const NOW: i64 = 1_800_000_000_000;
@@ -54,7 +56,7 @@ pub fn marker(id: i64, epoch: i16, commit: bool, coordinator_epoch: i32) -> Byte
 /// A log in a temporary folder that can be stopped in both ways.
 pub struct World {
     pub folder: tempfile::TempDir,
-    pub home: LogHome,
+    pub home: LogDirContext,
     pub options: LogOptions,
     pub now_ms: i64,
 }
@@ -67,7 +69,7 @@ impl World {
     pub fn on(disk: Arc<dyn Disk>) -> Self {
         Self {
             folder: tempfile::tempdir().unwrap(),
-            home: LogHome::new(disk),
+            home: LogDirContext::new(disk),
             options: LogOptions::default(),
             now_ms: NOW,
         }
@@ -121,7 +123,7 @@ pub fn names(folder: &Path) -> Vec<String> {
 }
 
 pub fn clean_hints(log: &Log) -> OpenHints {
-    let point = log.point();
+    let point = log.checkpoint();
     OpenHints {
         clean: true,
         recovery_point: point.recovery_point,
@@ -164,7 +166,7 @@ pub fn records_from(log: &Log, from: Offset) -> Vec<(i64, String)> {
         for batch in batches(&bytes).map_while(Result::ok) {
             batch.check_crc().unwrap();
             let mut scratch = Scratch::new();
-            let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+            let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
             while let Some(record) = records.next() {
                 let record = record.unwrap();
                 if record.offset >= next && !batch.header.is_control() {

@@ -4,7 +4,8 @@
 use std::collections::HashMap;
 
 use klamm_coordinator::transactions::{
-    self, Answer, Asked, Effects, Marked, Marker, MarkerId, MarkerResult, Shard, Surroundings,
+    self, ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Response, Shard,
+    StepContext,
 };
 use klamm_coordinator::{Client, Token};
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
@@ -129,13 +130,13 @@ impl World {
         self.next_token += 1;
         let token = Token(self.next_token);
         self.transactions[coordinator].waiting.insert(token, waiting);
-        let asked = Asked { token, client: Client::default(), version, request };
+        let asked = ClientRequest { token, client: Client::default(), version, request };
         self.decide(coordinator, |shard, around| shard.handle(around, asked));
     }
 
-    fn decide(&mut self, coordinator: usize, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects) {
+    fn decide(&mut self, coordinator: usize, act: impl FnOnce(&mut Shard, StepContext<'_>) -> Effects) {
         let (next_id, is_empty) = (&mut self.next_producer_id, self.random.one_in(10));
-        let around = Surroundings {
+        let around = StepContext {
             now: klamm_coordinator::Now { wall_ms: 1_700_000_000_000 + self.now, timer_ms: self.now },
             image: &self.image,
             settings: &self.settings,
@@ -160,7 +161,7 @@ impl World {
             at.log.append_as_leader(&batch, at.epoch, AppendOrigin::Coordinator, self.now).unwrap();
             self.replicate(partition);
         }
-        for (token, answer) in effects.answers {
+        for (token, answer) in effects.responses {
             let Some(waiting) = self.transactions[coordinator].waiting.remove(&token) else { continue };
             let then = match waiting {
                 Waiting::Call(call) => {
@@ -175,20 +176,20 @@ impl World {
             self.transactions[coordinator].markers.insert(marker.transactional_id.clone(), marker.id);
             self.once_committed(partition, Then::Mark(marker));
         }
-        for asked in effects.again {
+        for asked in effects.deferred {
             self.decide(coordinator, |shard, around| shard.handle(around, asked));
         }
     }
 
-    fn said(&self, call: &Call, answer: &Answer) -> Said {
+    fn said(&self, call: &Call, answer: &Response) -> Said {
         let refused = |code: i16| Said::Refused(ErrorCode::from_wire(code));
         match answer {
-            Answer::InitProducerId(answer) if answer.error_code == 0 => {
+            Response::InitProducerId(answer) if answer.error_code == 0 => {
                 Said::Producer((answer.producer_id, answer.producer_epoch))
             }
-            Answer::InitProducerId(answer) => refused(answer.error_code),
-            Answer::EndTxn(answer) if answer.error_code != 0 => refused(answer.error_code),
-            Answer::EndTxn(answer) if call.bumps_epochs => {
+            Response::InitProducerId(answer) => refused(answer.error_code),
+            Response::EndTxn(answer) if answer.error_code != 0 => refused(answer.error_code),
+            Response::EndTxn(answer) if call.bumps_epochs => {
                 let next = (answer.producer_id, answer.producer_epoch);
                 let tells_old =
                     self.flaw == Some(Flaw::TellsOldEpoch) && matches!(call.request, Request::End(false));
@@ -207,7 +208,7 @@ impl World {
     }
 
     /// What became of a marker.
-    pub fn marked(&mut self, mut marked: Marked, to: (usize, u64)) {
+    pub fn marked(&mut self, mut marked: MarkerResponse, to: (usize, u64)) {
         let coordinator = &self.transactions[to.0];
         if coordinator.life != to.1 {
             return;
@@ -217,11 +218,11 @@ impl World {
         {
             marked.id = *last;
         }
-        let is_over = marked.results.iter().any(|(_, result)| *result == MarkerResult::Over);
+        let is_over = marked.results.iter().any(|(_, result)| *result == MarkerResult::Obsolete);
         if self.flaw == Some(Flaw::RefusesRepeats) && is_over {
             return;
         }
-        self.decide(to.0, |shard, around| shard.marked(around, &[marked]));
+        self.decide(to.0, |shard, around| shard.on_marker_responses(around, &[marked]));
     }
 
     pub fn send_markers(&mut self, partition: usize, marker: &Marker) {
@@ -251,12 +252,12 @@ impl World {
         result: MarkerResult,
         after: i64,
     ) {
-        let marked = Marked {
+        let marked = MarkerResponse {
             id: marker.id,
             transactional_id: marker.transactional_id.clone(),
             results: vec![(partition, result)],
         };
-        self.push(after, Event::Marked { marked, to });
+        self.push(after, Event::MarkerResponse { marked, to });
     }
 
     pub fn tick(&mut self) {
@@ -311,14 +312,14 @@ fn added(call: &Call, topic: &str, partitions: &[i32], verify_only: bool) -> tra
     transactions::Request::AddPartitions { transaction, unauthorized: Vec::new() }
 }
 
-fn code_of(answer: &Answer) -> ErrorCode {
+fn code_of(answer: &Response) -> ErrorCode {
     ErrorCode::from_wire(match answer {
-        Answer::AddPartitions(result) => {
+        Response::AddPartitions(result) => {
             let results = result.topic_results.iter().flat_map(|topic| &topic.results_by_partition);
             results.map(|result| result.partition_error_code).find(|code| *code != 0).unwrap_or(0)
         }
-        Answer::AddOffsets(answer) => answer.error_code,
-        Answer::EndTxn(answer) => answer.error_code,
+        Response::AddOffsets(answer) => answer.error_code,
+        Response::EndTxn(answer) => answer.error_code,
         _ => 0,
     })
 }

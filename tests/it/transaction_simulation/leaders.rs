@@ -2,7 +2,7 @@
 
 use klamm_coordinator::transactions::{Marker, MarkerResult, Partition as PartitionName};
 use klamm_coordinator::{
-    Answer, Asked, Client, Request as GroupRequest, Surroundings, Token, TransactionalCommit,
+    Client, ClientRequest, Request as GroupRequest, Response, StepContext, Token, TransactionalCommit,
 };
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::offset_commit_request::{
@@ -10,7 +10,7 @@ use klamm_protocol::messages::offset_commit_request::{
 };
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use klamm_record::{BatchBuilder, Compression, ProducerState};
-use klamm_storage::{AppendError, AppendOrigin, Opening, VerificationGuard};
+use klamm_storage::{AppendError, AppendOrigin, VerificationGuard, VerificationRequest};
 use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 
 use super::client::{Call, Request, Said};
@@ -184,14 +184,15 @@ impl World {
         request: GroupRequest,
     ) -> klamm_coordinator::Effects {
         self.next_token += 1;
-        let around = Surroundings {
+        let around = StepContext {
             now: self.now(),
             image: &self.image,
             settings: &self.group_settings,
             record_bytes_max: 1 << 20,
-            draw_id: &mut || Uuid::ZERO,
+            generate_id: &mut || Uuid::ZERO,
         };
-        let asked = Asked { token: Token(self.next_token), client: Client::default(), version, request };
+        let asked =
+            ClientRequest { token: Token(self.next_token), client: Client::default(), version, request };
         self.groups[partition - offsets_partition(0)].shard.handle(around, asked)
     }
 
@@ -208,7 +209,7 @@ impl World {
             ..OffsetFetchRequestGroup::default()
         };
         let effects = self.ask_group(partition, 9, GroupRequest::OffsetFetch { group, require_stable: true });
-        let Some((_, Answer::OffsetFetch(answer))) = effects.answers.into_iter().next() else {
+        let Some((_, Response::OffsetFetch(answer))) = effects.responses.into_iter().next() else {
             self.broken("a group does not answer");
         };
         let found = answer.topics.first().and_then(|topic| topic.partitions.first());
@@ -230,7 +231,7 @@ impl World {
         });
         self.tally.repeated_markers += u64::from(is_repeat);
         if self.flaw == Some(Flaw::RefusesRepeats) && is_repeat && marker.transaction_version == 2 {
-            return self.report(from, marker, name, MarkerResult::Over, 1);
+            return self.report(from, marker, name, MarkerResult::Obsolete, 1);
         }
         let (id, epoch) = (marker.producer_id, marker.producer_epoch);
         let bytes =
@@ -249,7 +250,10 @@ impl World {
                 self.groups[coordinator].shard.end_transaction(id, marker.commits);
             }
         }
-        self.once_committed(partition, Then::Marked { marker: marker.clone(), partition: name, to: from });
+        self.once_committed(
+            partition,
+            Then::MarkerResponse { marker: marker.clone(), partition: name, to: from },
+        );
     }
 
     /// Something is committed, and what waited for it happens.
@@ -266,7 +270,7 @@ impl World {
                 self.push(after, Event::Verified(verification, code));
             }
             Then::Mark(marker) => self.send_markers(partition, &marker),
-            Then::Marked { marker, partition, to } => {
+            Then::MarkerResponse { marker, partition, to } => {
                 let is_late = self.loses();
                 if is_late {
                     self.report(to, &marker, partition.clone(), MarkerResult::Retry, 300);
@@ -289,15 +293,15 @@ impl World {
             }
             // The next coordinator finds the transaction prepared, or open.
             Then::Mark(_) => {}
-            Then::Marked { marker, partition, to } => {
+            Then::MarkerResponse { marker, partition, to } => {
                 self.report(to, &marker, partition, MarkerResult::Retry, 1);
             }
         }
     }
 }
 
-fn opening(call: &Call, sequence: i32) -> Opening {
-    Opening {
+fn opening(call: &Call, sequence: i32) -> VerificationRequest {
+    VerificationRequest {
         producer_id: ProducerId(call.producer.0),
         epoch: ProducerEpoch(call.producer.1),
         sequence,

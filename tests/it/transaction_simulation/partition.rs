@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_record::{BatchRef, InflateLimits, Scratch};
-use klamm_storage::{AbortedTransaction, Log, LogHome, LogOptions, OpenHints};
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_record::{BatchRef, DecompressionLimits, Scratch};
+use klamm_storage::{AbortedTransaction, Log, LogDirContext, LogOptions, OpenHints};
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition};
 
 use super::world::Then;
@@ -21,7 +21,7 @@ pub struct Partition {
     pub epoch: LeaderEpoch,
     /// What may happen once the log is committed up to an offset.
     pub waiting: VecDeque<(Offset, Then)>,
-    home: LogHome,
+    home: LogDirContext,
     folder: PathBuf,
 }
 
@@ -57,9 +57,9 @@ impl Copied {
 }
 
 impl Partition {
-    pub fn new(disk: &Arc<HostileDisk>, topic: &str, index: i32) -> Self {
+    pub fn new(disk: &Arc<FaultyDisk>, topic: &str, index: i32) -> Self {
         let name = TopicPartition::new(TopicName::new(topic).unwrap(), index);
-        let home = LogHome::new(Arc::<HostileDisk>::clone(disk));
+        let home = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
         let folder = PathBuf::from(format!("/data/{name}"));
         let log = Log::create(&home, &folder, name.clone(), None, OPTIONS(), 0).unwrap();
         Self { name, log, epoch: LeaderEpoch(0), waiting: VecDeque::new(), home, folder }
@@ -109,7 +109,7 @@ impl Partition {
                 continue;
             }
             let mut scratch = Scratch::new();
-            let mut records = batch.records(&InflateLimits::default(), &mut scratch).unwrap();
+            let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
             while let Some(record) = records.next() {
                 let record = record.unwrap();
                 if record.offset >= from {

@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use klamm_config::GroupSettings;
 use klamm_coordinator::Now;
-use klamm_coordinator::transactions::{Marked, Marker, Partition as PartitionName, TransactionSettings};
+use klamm_coordinator::transactions::{
+    Marker, MarkerResponse, Partition as PartitionName, TransactionSettings,
+};
 use klamm_metadata::{Image, MetadataRecord};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_storage::VerificationGuard;
-use klamm_test_support::hostile_disk::HostileDisk;
+use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
 
 use super::client::{Call, Process, Said};
@@ -47,7 +49,7 @@ pub enum Event {
     /// A marker arrives at a partition's leader.
     Marker { marker: Marker, partition: PartitionName, from: (usize, u64) },
     /// What became of it arrives at the coordinator, in the same life of it.
-    Marked { marked: Marked, to: (usize, u64) },
+    MarkerResponse { marked: MarkerResponse, to: (usize, u64) },
     /// The offsets of a transaction come to count (a mistake: late).
     Offsets { coordinator: usize, producer_id: ProducerId, commits: bool },
     /// Followers have fetched.
@@ -73,7 +75,7 @@ pub enum Then {
     Respond { process: usize, step: u64, said: Said },
     Verified(Verification, ErrorCode),
     Mark(Marker),
-    Marked { marker: Marker, partition: PartitionName, to: (usize, u64) },
+    MarkerResponse { marker: Marker, partition: PartitionName, to: (usize, u64) },
 }
 
 /// What has happened, so that a run which shows nothing is noticed.
@@ -144,7 +146,7 @@ impl World {
         let is_mended = matches!(flaw, Some(Flaw::KeepsGuards | Flaw::AsksNobody));
         let is_first_protocol = random.one_in(4) || is_mended;
         let transaction_version = if is_first_protocol { 1 } else { 2 };
-        let disk = HostileDisk::new();
+        let disk = FaultyDisk::new();
         let topics = [(DATA, DATA_PARTITIONS), (OFFSETS, COORDINATORS), (STATE, COORDINATORS)];
         let partitions = topics.iter().flat_map(|(topic, count)| {
             let disk = &disk;
@@ -244,7 +246,7 @@ impl World {
             Event::Verify(verification) => self.verify(verification),
             Event::Verified(verification, code) => self.verified(verification, code),
             Event::Marker { marker, partition, from } => self.write_marker(&marker, partition, from),
-            Event::Marked { marked, to } => self.marked(marked, to),
+            Event::MarkerResponse { marked, to } => self.marked(marked, to),
             Event::Offsets { coordinator, producer_id, commits } => {
                 self.groups[coordinator].shard.end_transaction(producer_id, commits);
             }

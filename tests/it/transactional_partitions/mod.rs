@@ -22,7 +22,7 @@ use klamm_protocol::messages::write_txn_markers_request::{
 };
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::{BatchBuilder, Compression, ProducerState};
-use klamm_server::{Answering, VerifyTransactions};
+use klamm_server::{PendingVerification, VerifyTransactions};
 use klamm_types::{ProducerEpoch, ProducerId};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -65,7 +65,7 @@ impl Script {
 }
 
 impl VerifyTransactions for Script {
-    fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> Answering {
+    fn add_partitions(&self, transaction: AddPartitionsToTxnTransaction) -> PendingVerification {
         self.asked.lock().push(transaction.clone());
         let said = self.next.lock().pop_front().unwrap_or(Ok(ErrorCode::None));
         let gate = Arc::clone(&self.gate);

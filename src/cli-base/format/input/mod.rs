@@ -12,7 +12,7 @@ use super::json;
 use super::output::{number_form, text_form};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
 use super::{InputHeader, InputRecord};
-use crate::saved::Mark;
+use crate::text_file::ByteOrderMark;
 
 /// What stands at the front of the buffer.
 #[derive(Debug, PartialEq, Eq)]
@@ -22,9 +22,9 @@ pub enum Take<'a> {
     /// Nothing that counts (a blank line between JSON objects); so many bytes of it.
     Skip(usize),
     /// The beginning of a record: more bytes are needed.
-    More,
+    Incomplete,
     /// No record, and why. So many bytes are to be left out; 0 where the rest makes no sense at all.
-    Wrong(usize, String),
+    Invalid(usize, String),
 }
 
 /// How input is cut into records.
@@ -58,7 +58,7 @@ impl Splitter {
             Self::Whole { key_delimiter, empty_is_null } if is_last => {
                 take_part(bytes, bytes.len(), key_delimiter.as_deref(), *empty_is_null)
             }
-            Self::Whole { .. } => Take::More,
+            Self::Whole { .. } => Take::Incomplete,
         }
     }
 
@@ -77,7 +77,7 @@ impl Splitter {
 
     /// Whether a byte-order mark of UTF-8 at the front of the input is none of its data.
     #[must_use]
-    pub fn skips_mark(&self) -> bool {
+    pub fn skips_bom(&self) -> bool {
         self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_bom())
     }
 
@@ -167,7 +167,7 @@ impl Delimited {
         let (part, taken) = match self.find(bytes) {
             Some(at) => (&bytes[..at], at + self.delimiter.needle().len()),
             None if is_last => (bytes, bytes.len()),
-            None => return Take::More,
+            None => return Take::Incomplete,
         };
         let key_delimiter = self.key_delimiter.as_ref().map(Finder::needle);
         take_part(part, taken, key_delimiter, self.empty_is_null)
@@ -206,7 +206,7 @@ fn take_part<'a>(
         }
         None => {
             let delimiter = key_delimiter.escape_ascii();
-            Take::Wrong(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"))
+            Take::Invalid(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"))
         }
     }
 }
@@ -215,22 +215,22 @@ fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_>
     let (line, taken) = match memchr::memchr(b'\n', bytes) {
         Some(at) => (&bytes[..at], at + 1),
         None if is_last => (bytes, bytes.len()),
-        None => return Take::More,
+        None => return Take::Incomplete,
     };
     // Where files were put together, each brought its own mark.
-    let line = line.strip_prefix(Mark::Utf8.bytes()).unwrap_or(line);
+    let line = line.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(line);
     match line.trim_ascii() {
         b"" => return Take::Skip(taken),
         b"{" | b"[" => {
             let why = "multi-line JSON is not supported: 'jq -c .' prints an object on one line, 'jq -c .[]' each object of an \
                  array";
-            return Take::Wrong(0, why.to_owned());
+            return Take::Invalid(0, why.to_owned());
         }
         _ => {}
     }
     match json::read_with(line, has_schemas) {
         Ok(record) => Take::Record(taken, record),
-        Err(why) => Take::Wrong(taken, why),
+        Err(why) => Take::Invalid(taken, why),
     }
 }
 
@@ -332,7 +332,7 @@ impl InputFormat {
 
     fn cannot_begin_with_bom(&self) -> bool {
         match self.steps.first() {
-            Some(Step::Literal(literal)) => !literal.starts_with(&Mark::Utf8.bytes()[..1]),
+            Some(Step::Literal(literal)) => !literal.starts_with(&ByteOrderMark::Utf8.bytes()[..1]),
             Some(Step::Text { form, .. }) => !matches!(form, Form::Matching(_) | Form::Text(TextForm::Raw)),
             step => step.is_some_and(Step::is_text),
         }
@@ -349,12 +349,12 @@ impl InputFormat {
         let mut record = InputRecord::default();
         match input.read(&self.steps, &mut record) {
             Ok(()) if input.at == 0 => {
-                Take::Wrong(0, "the format matches without consuming any input".to_owned())
+                Take::Invalid(0, "the format matches without consuming any input".to_owned())
             }
             Ok(()) => Take::Record(input.at, record),
-            Err(Mismatch::Incomplete) if is_last => Take::Wrong(0, "unexpected end of input".to_owned()),
-            Err(Mismatch::Incomplete) => Take::More,
-            Err(Mismatch::Invalid(why)) => Take::Wrong(0, why),
+            Err(Mismatch::Incomplete) if is_last => Take::Invalid(0, "unexpected end of input".to_owned()),
+            Err(Mismatch::Incomplete) => Take::Incomplete,
+            Err(Mismatch::Invalid(why)) => Take::Invalid(0, why),
         }
     }
 }

@@ -11,14 +11,14 @@ fn all(splitter: &Splitter, bytes: &[u8]) -> Vec<Result<InputRecord<'static>, St
                 at += taken;
             }
             Take::Skip(taken) => at += taken,
-            Take::Wrong(taken, why) => {
+            Take::Invalid(taken, why) => {
                 found.push(Err(why));
                 if taken == 0 {
                     break;
                 }
                 at += taken;
             }
-            Take::More => panic!("more of {:?}", bytes.escape_ascii().to_string()),
+            Take::Incomplete => panic!("more of {:?}", bytes.escape_ascii().to_string()),
         }
     }
     found
@@ -55,7 +55,7 @@ fn lines_are_cut_at_delimiters_and_empty_ones_kept() {
     assert_eq!(all(&lines, b"a\n\nb"), [value("a"), value(""), value("b")]);
     let long = Splitter::Delimited(Box::new(Delimited::new(b"-=-", None, false)));
     assert_eq!(all(&long, b"a-=-b-=--=-"), [value("a"), value("b"), value("")]);
-    assert_eq!(long.take(b"a-=", false), Take::More);
+    assert_eq!(long.take(b"a-=", false), Take::Incomplete);
     assert_eq!(long.resume(b"xxx-="), Some(Resume::Later(3)));
     assert_eq!(long.resume(b"xxx-=-y"), Some(Resume::At(6)));
 }
@@ -110,7 +110,7 @@ fn every_prefix_of_a_record_is_incomplete() {
     let splitter = Splitter::Format(format);
     let bytes = b"\0\x01k2 \x01a\x01x\x01b\xffvalue\n";
     for cut in 1..bytes.len() {
-        assert_eq!(splitter.take(&bytes[..cut], false), Take::More, "{cut}");
+        assert_eq!(splitter.take(&bytes[..cut], false), Take::Incomplete, "{cut}");
     }
     assert!(matches!(splitter.take(bytes, false), Take::Record(taken, _) if taken == bytes.len()));
 }

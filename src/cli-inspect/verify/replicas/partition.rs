@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
-use klamm_client::{ClientError, Cluster, in_batches};
+use klamm_client::{ClientError, Cluster, up_convert};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_types::{BrokerId, Clock};
@@ -216,7 +216,7 @@ impl Partition {
     fn take_batches(&mut self, index: usize, bytes: &bytes::Bytes) {
         let (replica, read) = (&mut self.copies[index], &mut self.reads[index]);
         (replica.still_since, replica.was_empty) = (None, false);
-        let mut rest = match in_batches(bytes) {
+        let mut rest = match up_convert(bytes) {
             Ok(bytes) => bytes,
             Err(BatchError::Truncated { .. }) if replica.bytes_max < FETCH_BYTES_MAX => {
                 replica.bytes_max = replica.bytes_max.saturating_mul(4).min(FETCH_BYTES_MAX);

@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use klamm_record::{ControlKey, ControlType, InflateLimits, Record};
+use klamm_record::{ControlKey, ControlType, DecompressionLimits, Record};
 use siphasher::sip128::SipHasher13;
 
 use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
@@ -218,7 +218,8 @@ fn entries(checked: &Checked) -> Result<VecDeque<Entry>, String> {
     }
     let header = &checked.batch.header;
     let producer = (header.is_transactional()).then_some(header.producer_id.0);
-    let records = checked.batch.records(&InflateLimits::default()).map_err(|error| error.to_string())?;
+    let records =
+        checked.batch.records(&DecompressionLimits::default()).map_err(|error| error.to_string())?;
     let entry = |record| Entry { record, producer, is_control: header.is_control() };
     records.map(|record| record.map(entry).map_err(|error| error.to_string())).collect()
 }

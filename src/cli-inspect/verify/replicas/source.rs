@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use klamm_client::{BrokerError, ClientError, Cluster, Lane};
+use klamm_client::{BrokerError, Channel, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::messages::list_offsets_request::{
@@ -57,7 +57,7 @@ pub(super) async fn starts(
     let mut found = BTreeMap::new();
     for some in partitions.chunks(PARTITIONS_MAX) {
         let ask = async || {
-            let connection = cluster.connection(broker, Lane::Requests).await?;
+            let connection = cluster.connection(broker, Channel::Requests).await?;
             let version = connection.version_of::<ListOffsetsRequest>(i16::MAX)?;
             let first = if version >= EARLIEST_LOCAL_FROM { EARLIEST_LOCAL } else { EARLIEST };
             Ok(connection.call(&starts_request(some, first)).await?)
@@ -131,7 +131,7 @@ async fn fetch_once(
     offset: i64,
     bytes_max: i32,
 ) -> Result<FetchResult, ClientError> {
-    let connection = cluster.connection(broker, Lane::Fetch).await?;
+    let connection = cluster.connection(broker, Channel::Fetch).await?;
     let at_most = if partition_ref.topic_id.is_zero() { TOPIC_IDS_FROM - 1 } else { i16::MAX };
     let version = connection.version_of::<FetchRequest>(at_most)?;
     let about = || format!("{} at broker {broker}", partition_ref.partition);

@@ -25,7 +25,7 @@ use klamm_protocol::{ErrorCode, Str};
 use super::assignor::{Assignor, PartitionCounts, PartitionKey, Subscriber};
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use super::subscription::{MemberSubscription, encode_assignment, read_assignment, read_subscription};
-use super::{Identity, MembershipError};
+use super::{ConsumerGroupMetadata, MembershipError};
 use crate::config::GroupOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::options::Backoff;
@@ -366,7 +366,7 @@ impl Protocol for Classic {
     }
 
     fn retry_forever(&mut self) {
-        self.common.is_patient = true;
+        self.common.retries_forever = true;
     }
 
     fn released(&mut self, now: Duration) {
@@ -435,8 +435,8 @@ impl Protocol for Classic {
         }))
     }
 
-    fn identity(&self) -> Identity {
-        Identity {
+    fn identity(&self) -> ConsumerGroupMetadata {
+        ConsumerGroupMetadata {
             member_id: self.member_id.clone(),
             generation_or_epoch: self.generation,
             instance_id: self.instance_id(),

@@ -17,7 +17,7 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::Identity;
+use super::ConsumerGroupMetadata;
 use super::assignor::{PartitionCounts, PartitionKey};
 use super::protocol::{Call, Common, LeaveRequest, Notification, Protocol, Response, Step};
 use crate::config::GroupOptions;
@@ -260,7 +260,7 @@ impl Protocol for Reconciling {
     }
 
     fn retry_forever(&mut self) {
-        self.common.is_patient = true;
+        self.common.retries_forever = true;
     }
 
     fn released(&mut self, now: Duration) {
@@ -308,8 +308,8 @@ impl Protocol for Reconciling {
         }))
     }
 
-    fn identity(&self) -> Identity {
-        Identity {
+    fn identity(&self) -> ConsumerGroupMetadata {
+        ConsumerGroupMetadata {
             member_id: self.member_id.clone(),
             generation_or_epoch: self.epoch,
             instance_id: self.instance_id(),

@@ -32,7 +32,7 @@ use super::delivery::{Delivery, DeliveryCause};
 use super::pool::Pool;
 use super::queue::{Batch, Outcome, ProducerIdAndEpoch, Queue, Rules};
 use super::transactions::PartitionAdder;
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::config::{Acks, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
@@ -326,7 +326,7 @@ impl Sender {
             if !std::mem::replace(&mut broker_state.is_connecting, true) {
                 let cluster = self.cluster.clone();
                 self.spawn_task(async move {
-                    let connection = cluster.connection(broker, Lane::Produce).await;
+                    let connection = cluster.connection(broker, Channel::Produce).await;
                     Event::Connected { broker, connection }
                 });
             }
@@ -460,7 +460,11 @@ impl Sender {
         let active: Vec<usize> = self.active.iter().copied().collect();
         for queue in active {
             while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {
-                self.report_delivery(queue, batch, Err(DeliveryCause::GaveUp { after: timeout, last: None }));
+                self.report_delivery(
+                    queue,
+                    batch,
+                    Err(DeliveryCause::TimedOut { after: timeout, last: None }),
+                );
             }
         }
     }

@@ -143,7 +143,7 @@ impl Sender {
 
     /// Retries a batch, or fails it if it has no retries left.
     pub(super) fn retry(&mut self, queue: usize, id: u64, outcome: Outcome) {
-        let gave_up = DeliveryCause::GaveUp { after: Duration::ZERO, last: None };
+        let gave_up = DeliveryCause::TimedOut { after: Duration::ZERO, last: None };
         self.finish_attempt(queue, id, outcome, Err(gave_up));
     }
 
@@ -171,9 +171,10 @@ impl Sender {
         let after = self.now().saturating_sub(batch.created_at);
         let maybe_written = batch.maybe_written;
         let outcome = end.map_err(|cause| match cause {
-            DeliveryCause::GaveUp { .. } => {
+            DeliveryCause::TimedOut { .. } => {
                 let leaderless = self.routes[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
-                let cause = DeliveryCause::GaveUp { after, last: batch.last_failure.clone().or(leaderless) };
+                let cause =
+                    DeliveryCause::TimedOut { after, last: batch.last_failure.clone().or(leaderless) };
                 DeliveryError { cause, maybe_written }
             }
             cause => DeliveryError { cause, maybe_written },

@@ -37,11 +37,11 @@ use super::Producer;
 use super::delivery::DeliveryError;
 use super::queue::ProducerIdAndEpoch;
 use super::sender::Event;
-use crate::cluster::{Cluster, Lane};
+use crate::cluster::{Channel, Cluster};
 use crate::config::ProducerOptions;
 use crate::coordinator::Coordinator;
 use crate::error::{BrokerError, ClientError};
-use crate::membership::{Committed, Group, Identity};
+use crate::membership::{Committed, ConsumerGroupMetadata, Group};
 use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 
 /// The last TxnOffsetCommit version to use below transaction.version 2.
@@ -165,9 +165,9 @@ impl Transactions {
         };
         let code = |response: &InitProducerIdResponse| response.error_code;
         let response =
-            self.coordinator.ask(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
+            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
         self.check(response.error_code)?;
-        let connected = || self.coordinator.connection(Lane::Requests);
+        let connected = || self.coordinator.connection(Channel::Requests);
         let connection = self.coordinator.cluster().retrying(connected).await;
         let connection = connection.map_err(TransactionError::Refused)?;
         let versions = connection.versions();
@@ -203,7 +203,7 @@ impl Transactions {
         };
         let version_max = if self.is_implicit { i16::MAX } else { END_EXPLICIT_MAX };
         let code = |response: &EndTxnResponse| response.error_code;
-        let response = match self.coordinator.ask(request, version_max, code).await {
+        let response = match self.coordinator.call(request, version_max, code).await {
             Ok(response) => response,
             Err(error) => {
                 // The request may still take effect; the next InitProducerId waits for the transaction to complete.
@@ -239,7 +239,7 @@ impl Transactions {
         };
         let code = |response: &AddOffsetsToTxnResponse| response.error_code;
         let response =
-            self.coordinator.ask(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
+            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Refused)?;
         self.check(response.error_code)
     }
 
@@ -247,7 +247,7 @@ impl Transactions {
     async fn commit_offsets(
         &self,
         group: &Group,
-        member: &Identity,
+        member: &ConsumerGroupMetadata,
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids: &BTreeMap<TopicName, Uuid>,
     ) -> Result<(), TransactionError> {
@@ -274,7 +274,7 @@ impl Transactions {
             ..Default::default()
         };
         let response =
-            group.ask(request, version_max, first_error).await.map_err(TransactionError::Refused)?;
+            group.call(request, version_max, first_error).await.map_err(TransactionError::Refused)?;
         let group = group.id();
         BrokerError::check(first_error(&response), || format!("group {group}"), None).map_err(|error| {
             match error.code {
@@ -345,7 +345,7 @@ impl PartitionAdder {
             ..Default::default()
         };
         let response =
-            self.coordinator.ask(request, ADD_PARTITIONS_MAX, |response| refused(response).1).await?;
+            self.coordinator.call(request, ADD_PARTITIONS_MAX, |response| refused(response).1).await?;
         let (about, code) = refused(&response);
         Ok(BrokerError::check(code, || format!("{}: {about}", self.coordinator.about()), None)?)
     }
@@ -384,7 +384,7 @@ impl Producer {
     pub async fn commit_offsets(
         &mut self,
         group: &Group,
-        member: &Identity,
+        member: &ConsumerGroupMetadata,
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids: &BTreeMap<TopicName, Uuid>,
     ) -> Result<(), TransactionError> {

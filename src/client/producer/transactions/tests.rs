@@ -26,7 +26,7 @@ use tokio::sync::mpsc;
 
 use super::super::{Delivery, NewRecord, TopicHandle};
 use super::*;
-use crate::fake::{Asked, Fake, Reply};
+use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::options::{Backoff, ClientOptions};
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
@@ -41,14 +41,14 @@ struct Broker {
 }
 
 impl Broker {
-    fn answer(&mut self, mut asked: Asked) -> Reply {
+    fn answer(&mut self, mut asked: MockRequest) -> MockResponse {
         let key = asked.key();
         let is_refused = self.refuse.front().is_some_and(|(of, _)| *of == key);
         let refused = if is_refused { self.refuse.pop_front().map(|(_, code)| code) } else { None };
         // Simulate a lost response.
         if refused == Some(ErrorCode::NetworkException) {
             self.heard.push(format!("{key} lost"));
-            return Reply::Close;
+            return MockResponse::Close;
         }
         let code = refused.map_or(0, ErrorCode::code);
         let version = asked.header.api_version;
@@ -94,7 +94,7 @@ impl Broker {
         }
     }
 
-    fn init(&mut self, asked: &mut Asked, code: i16) -> Reply {
+    fn init(&mut self, asked: &mut MockRequest, code: i16) -> MockResponse {
         let request: InitProducerIdRequest = asked.read();
         if code == 0 {
             self.epoch += 1;
@@ -108,7 +108,7 @@ impl Broker {
         })
     }
 
-    fn end(&mut self, asked: &mut Asked, version: i16, code: i16) -> Reply {
+    fn end(&mut self, asked: &mut MockRequest, version: i16, code: i16) -> MockResponse {
         let request: EndTxnRequest = asked.read();
         let what = if request.committed { "commit" } else { "abort" };
         self.heard.push(format!("{what} {}", request.producer_epoch));
@@ -119,7 +119,7 @@ impl Broker {
         asked.answer(&EndTxnResponse { error_code: code, producer_id, producer_epoch, ..Default::default() })
     }
 
-    fn produce(&mut self, asked: &mut Asked, version: i16, code: i16) -> Reply {
+    fn produce(&mut self, asked: &mut MockRequest, version: i16, code: i16) -> MockResponse {
         let request: ProduceRequest = asked.read();
         assert_eq!(request.transactional_id.as_deref(), Some("id"));
         assert_eq!(version > 11, self.is_implicit);
@@ -209,7 +209,8 @@ impl Client {
         let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
         let ids = BTreeMap::from([(partition.topic.clone(), TOPIC_ID)]);
         let offsets = BTreeMap::from([(partition, Committed { offset: 3, ..Default::default() })]);
-        let member = Identity { member_id: "m".into(), generation_or_epoch: 4, instance_id: None };
+        let member =
+            ConsumerGroupMetadata { member_id: "m".into(), generation_or_epoch: 4, instance_id: None };
         self.producer.commit_offsets(&group, &member, &offsets, &ids).await
     }
 

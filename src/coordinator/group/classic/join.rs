@@ -69,7 +69,7 @@ impl ClassicGroup {
     fn join_new(&mut self, step: &mut Step<'_>, join: &Join<'_>) -> Option<JoinGroupResponse> {
         let request = join.request;
         let prefix = request.group_instance_id.as_ref().unwrap_or(&join.client.id);
-        let member_id = Str::from(format!("{prefix}-{}", java_uuid_string((step.draw_id)())));
+        let member_id = Str::from(format!("{prefix}-{}", java_uuid_string((step.generate_id)())));
         if member_id.len() > TEXT_BYTES_MAX {
             return Some(join_error(ErrorCode::InvalidRequest, Str::empty()));
         }

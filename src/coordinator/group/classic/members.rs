@@ -236,11 +236,11 @@ pub(super) fn fail_pending_sync(step: &mut Step<'_>, member: &mut ClassicMember,
 }
 
 pub(super) fn respond_to_join(step: &mut Step<'_>, token: Token, response: JoinGroupResponse) {
-    step.effects.answer(token, crate::Answer::JoinGroup(response));
+    step.effects.respond(token, crate::Response::JoinGroup(response));
 }
 
 pub(super) fn respond_to_sync(step: &mut Step<'_>, token: Token, response: SyncGroupResponse) {
-    step.effects.answer(token, crate::Answer::SyncGroup(response));
+    step.effects.respond(token, crate::Response::SyncGroup(response));
 }
 
 /// The protocol name is empty rather than null, because it is not nullable before version 7.

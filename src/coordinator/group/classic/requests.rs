@@ -152,7 +152,7 @@ impl ClassicGroup {
             | Timer::Rejoin(_)
             | Timer::Resync(_)
             | Timer::RegexRefresh
-            | Timer::Errand => {}
+            | Timer::StateTask => {}
         }
     }
 

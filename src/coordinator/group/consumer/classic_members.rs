@@ -42,7 +42,7 @@ impl State {
         let group = self.consumer_group(group_id).ok_or(ErrorCode::GroupIdNotFound)?;
         let is_unknown = request.member_id.is_empty();
         let member_id =
-            if is_unknown { Str::from((step.draw_id)().to_string()) } else { request.member_id.clone() };
+            if is_unknown { Str::from((step.generate_id)().to_string()) } else { request.member_id.clone() };
         group.check_joining(step, &member_id, request)?;
         if is_unknown && request.group_instance_id.is_none() && version >= FIRST_VERSION_WITH_KNOWN_IDS {
             let error_code = ErrorCode::MemberIdRequired.code();

@@ -16,7 +16,7 @@ use super::leaving::cancel_timers;
 use super::member::{ClassicMetadata, Member};
 use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, consumer_protocol, metadata_hash, records};
-use crate::api::{Answer, ApiError, Token};
+use crate::api::{ApiError, Response, Token};
 use crate::assignor::Partitions;
 use crate::group::heartbeats::sorted;
 use crate::group::{ClassicGroup, ClassicMember, Group};
@@ -38,9 +38,10 @@ impl State {
             return Ok(());
         }
         let members = group.upgraded_members(step.image)?;
-        let answers: Vec<_> = group.members.values().flat_map(|member| rebalance_responses(member)).collect();
-        for (token, answer) in answers {
-            step.effects.answer(token, answer);
+        let responses: Vec<_> =
+            group.members.values().flat_map(|member| rebalance_responses(member)).collect();
+        for (token, answer) in responses {
+            step.effects.respond(token, answer);
         }
         for timer in [Timer::Join, Timer::Sync] {
             step.timers.cancel(&group.id, timer);
@@ -208,17 +209,17 @@ impl ClassicGroup {
 }
 
 /// Fails a member's pending JoinGroup and SyncGroup with REBALANCE_IN_PROGRESS.
-fn rebalance_responses(member: &ClassicMember) -> Vec<(Token, Answer)> {
+fn rebalance_responses(member: &ClassicMember) -> Vec<(Token, Response)> {
     let error_code = ErrorCode::RebalanceInProgress.code();
     let join = member.waiting_join.map(|token| {
         let member_id = member.id.clone();
         (
             token,
-            Answer::JoinGroup(JoinGroupResponse { error_code, member_id, ..JoinGroupResponse::default() }),
+            Response::JoinGroup(JoinGroupResponse { error_code, member_id, ..JoinGroupResponse::default() }),
         )
     });
     let sync = member.waiting_sync.map(|token| {
-        (token, Answer::SyncGroup(SyncGroupResponse { error_code, ..SyncGroupResponse::default() }))
+        (token, Response::SyncGroup(SyncGroupResponse { error_code, ..SyncGroupResponse::default() }))
     });
     join.into_iter().chain(sync).collect()
 }

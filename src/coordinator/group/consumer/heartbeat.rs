@@ -160,7 +160,7 @@ impl State {
         let group = self.consumer_group(group_id).unwrap_or(&fresh);
         let joins = request.member_epoch == 0;
         let member_id = match request.member_id.as_str() {
-            "" => Str::from((step.draw_id)().to_string()),
+            "" => Str::from((step.generate_id)().to_string()),
             _ => request.member_id.clone(),
         };
         let lookup = match &request.instance_id {

@@ -153,7 +153,7 @@ impl State {
                 }
             }
             Timer::RegexRefresh => self.refresh_patterns(step, group_id),
-            Timer::Join | Timer::Sync | Timer::Errand => {}
+            Timer::Join | Timer::Sync | Timer::StateTask => {}
         }
     }
 

@@ -45,8 +45,8 @@ pub(super) mod tests;
 
 use std::collections::{BTreeMap, HashMap};
 
-use klamm_config::MemberTimes;
-use klamm_metadata::Rights;
+use klamm_config::MemberTimeouts;
+use klamm_metadata::Authorization;
 use klamm_protocol::Str;
 use klamm_types::Uuid;
 use member::Member;
@@ -89,7 +89,7 @@ pub struct ConsumerGroup {
     /// Topics may have been created since the patterns were resolved. In memory only.
     topics_are_new: bool,
     /// That of the member that last triggered a regex refresh. In memory only.
-    rights: Rights,
+    authorization: Authorization,
 }
 
 impl ConsumerGroup {
@@ -114,7 +114,7 @@ impl ConsumerGroup {
             has_partition_metadata: false,
             metadata_is_stale: true,
             topics_are_new: true,
-            rights: Rights::ALL,
+            authorization: Authorization::ALL,
         }
     }
 
@@ -193,7 +193,7 @@ impl ConsumerGroup {
         self.assignors.iter().max_by_key(|(_, count)| *count).map(|(name, _)| name)
     }
 
-    fn settings(&self, step: &Step<'_>) -> MemberTimes {
+    fn settings(&self, step: &Step<'_>) -> MemberTimeouts {
         step.settings.consumer_group(&group_overrides(step, &self.id))
     }
 }

@@ -3,7 +3,7 @@
 //! describe. The last result applies until the next refresh.
 
 use klamm_protocol::Str;
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use super::member::Member;
 use super::regex::{Resolved, matching};
@@ -61,7 +61,7 @@ impl State {
         }
         if refresh {
             if let Some(group) = self.consumer_group_mut(group_id) {
-                group.rights = step.rights.clone();
+                group.authorization = step.authorization.clone();
             }
             step.timers.set(group_id, Timer::RegexRefresh, step.now.timer_ms);
         }
@@ -74,8 +74,9 @@ impl State {
         group.topics_are_new = false;
         let mut bump = false;
         let mut lookup = Vec::new();
-        let rights = group.rights.clone();
-        let is_authorized = |name: &str| rights.has(Operation::Describe, (ResourceType::Topic, name));
+        let authorization = group.authorization.clone();
+        let is_authorized =
+            |name: &str| authorization.allows(Operation::Describe, (ResourceType::Topic, name));
         for (pattern, _) in group.patterns.iter() {
             let resolved = Resolved {
                 topics: matching(pattern, step.image, is_authorized),

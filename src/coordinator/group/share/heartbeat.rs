@@ -2,7 +2,7 @@
 //!
 //! All validation happens before the first record is written.
 
-use klamm_config::MemberTimes;
+use klamm_config::MemberTimeouts;
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm_protocol::messages::share_group_heartbeat_response::{
     Assignment, ShareGroupHeartbeatResponse, TopicPartitions,
@@ -69,9 +69,9 @@ impl State {
             Timer::Session(member_id) if group.members.contains_key(member_id) => {
                 group.remove(step, member_id);
             }
-            Timer::Errand => {
+            Timer::StateTask => {
                 if let Some(report) = group.timeout_report() {
-                    self.hear(step, &report);
+                    self.on_state_task_report(step, &report);
                 }
             }
             _ => {}
@@ -87,7 +87,7 @@ impl ShareGroup {
         self.forget_deleted_topics(step);
     }
 
-    fn renew_session(&self, step: &mut Step<'_>, times: MemberTimes, member_id: &Str) {
+    fn renew_session(&self, step: &mut Step<'_>, times: MemberTimeouts, member_id: &Str) {
         let ends_ms = step.now.timer_ms + i64::from(times.session_timeout_ms);
         step.timers.set(&self.id, Timer::Session(member_id.detached()), ends_ms);
     }
@@ -193,13 +193,13 @@ impl ShareGroup {
     }
 
     /// The time until the next target assignment; `None` if the group needs none.
-    fn until_target_ms(&self, step: &Step<'_>, times: MemberTimes) -> Option<i64> {
+    fn until_target_ms(&self, step: &Step<'_>, times: MemberTimeouts) -> Option<i64> {
         let is_needed = self.assignment_epoch < self.group_epoch;
         is_needed.then(|| until_next_target_ms(step, times, self.assignment_timestamp_ms))
     }
 
     /// Members learn of partitions only from heartbeats, so the interval is shortened while an assignment is pending.
-    fn interval_ms(&self, step: &Step<'_>, times: MemberTimes) -> i32 {
+    fn interval_ms(&self, step: &Step<'_>, times: MemberTimeouts) -> i32 {
         let waits_ms = [self.until_target_ms(step, times), self.until_state_ms(step)];
         let soonest_ms = waits_ms.into_iter().flatten().min().and_then(|ms| i32::try_from(ms).ok());
         soonest_ms.unwrap_or(i32::MAX).max(SHORTEST_INTERVAL_MS).min(times.heartbeat_interval_ms)

@@ -29,11 +29,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use klamm_config::MemberTimes;
+use klamm_config::MemberTimeouts;
 use klamm_protocol::{ErrorCode, Str};
 use partition_metadata::PartitionMetadata;
 use state_tasks::{PendingTask, Retry};
-pub use state_tasks::{StateChange, StateErrand, StateReport};
+pub use state_tasks::{StateChange, StateReport, StateTask};
 
 use super::counts::Counts;
 use super::heartbeats::group_overrides;
@@ -131,8 +131,8 @@ impl ShareGroup {
         self.topics.iter().map(|(name, _)| name)
     }
 
-    fn times(&self, step: &Step<'_>) -> MemberTimes {
-        step.settings.share.member_times(&group_overrides(step, &self.id))
+    fn times(&self, step: &Step<'_>) -> MemberTimeouts {
+        step.settings.share.member_timeouts(&group_overrides(step, &self.id))
     }
 }
 

@@ -16,13 +16,13 @@ use klamm_protocol::messages::delete_share_group_offsets_response::{
     DeleteShareGroupOffsetsResponse, DeleteShareGroupOffsetsResponseTopic,
 };
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::ShareGroup;
 use super::state_tasks::{Changes, StateChange};
 use crate::admin::{deletion, has_members};
-use crate::api::{Answer, ApiError, Token};
+use crate::api::{ApiError, Response, Token};
 use crate::partition::is_group_id;
 use crate::state::State;
 use crate::step::Step;
@@ -60,7 +60,7 @@ impl State {
         };
         let (error_code, error_message) = error.fields();
         let response = AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
-        step.effects.answer(token, Answer::AlterShareGroupOffsets(response));
+        step.effects.respond(token, Response::AlterShareGroupOffsets(response));
     }
 
     pub(crate) fn delete_share_offsets(
@@ -84,7 +84,7 @@ impl State {
                 let (error_code, error_message) = error.fields();
                 let response =
                     DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() };
-                step.effects.answer(token, Answer::DeleteShareGroupOffsets(response));
+                step.effects.respond(token, Response::DeleteShareGroupOffsets(response));
             }
         }
     }
@@ -104,7 +104,7 @@ impl State {
                     PendingResponse::DeleteGroup(group_id.detached()),
                 );
             }
-            Err(error) => step.effects.answer(token, deletion(group_id, Some(error))),
+            Err(error) => step.effects.respond(token, deletion(group_id, Some(error))),
         }
     }
 
@@ -139,7 +139,7 @@ impl State {
                         }
                     }
                 }
-                Answer::AlterShareGroupOffsets(AlterShareGroupOffsetsResponse {
+                Response::AlterShareGroupOffsets(AlterShareGroupOffsetsResponse {
                     responses,
                     ..Default::default()
                 })
@@ -152,7 +152,7 @@ impl State {
                         (topic.error_code, topic.error_message) = unconfirmed(*code).fields();
                     }
                 }
-                Answer::DeleteShareGroupOffsets(DeleteShareGroupOffsetsResponse {
+                Response::DeleteShareGroupOffsets(DeleteShareGroupOffsetsResponse {
                     responses,
                     ..Default::default()
                 })
@@ -164,7 +164,7 @@ impl State {
                 deletion(&group_id, failures.values().next().copied().map(unconfirmed))
             }
         };
-        step.effects.answer(token, answer);
+        step.effects.respond(token, answer);
     }
 }
 
@@ -248,7 +248,7 @@ fn deletions(topic: &Topic) -> impl Iterator<Item = ((Uuid, i32), StateChange)> 
 
 /// The topic, if the client is authorized to read it.
 fn readable<'a>(step: &'a Step<'_>, name: &str) -> Result<&'a Topic, ApiError> {
-    if let Err(denied) = step.rights.topic(Operation::Read, name) {
+    if let Err(denied) = step.authorization.topic(Operation::Read, name) {
         return Err(ApiError::new(denied.into(), "the client is not authorized to read the topic"));
     }
     let topic = step.image.topic(name).ok_or_else(|| unknown("the topic does not exist".to_owned()))?;

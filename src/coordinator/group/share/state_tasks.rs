@@ -37,7 +37,7 @@ pub enum StateChange {
 
 /// The requests to send to share coordinators once the step's records are committed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct StateErrand {
+pub struct StateTask {
     pub id: Uuid,
     pub group_id: Str,
     pub state_epoch: i32,
@@ -57,7 +57,7 @@ pub struct StateReport {
     pub fencing_epoch: i32,
 }
 
-impl StateErrand {
+impl StateTask {
     /// The initial report, in which every change has failed.
     #[must_use]
     pub fn report(&self) -> StateReport {
@@ -73,7 +73,7 @@ impl StateErrand {
 
 #[derive(Debug)]
 pub(super) struct PendingTask {
-    task: StateErrand,
+    task: StateTask,
     since_ms: i64,
     /// The admin request that waits for the task.
     waiting: Option<(Token, PendingResponse)>,
@@ -88,12 +88,12 @@ pub(super) struct Retry {
 
 impl State {
     /// The report of a task that has already timed out is ignored.
-    pub(crate) fn hear(&mut self, step: &mut Step<'_>, report: &StateReport) {
+    pub(crate) fn on_state_task_report(&mut self, step: &mut Step<'_>, report: &StateReport) {
         let Ok(group) = self.share_group(&report.group_id) else { return };
         let Some(pending_task) = group.pending_task.take_if(|it| it.task.id == report.task_id) else {
             return;
         };
-        step.timers.cancel(&group.id, Timer::Errand);
+        step.timers.cancel(&group.id, Timer::StateTask);
         group.used_epoch = group.used_epoch.max(report.fencing_epoch);
         let has_changed = group.record_changes(step, &pending_task, report);
         if let Some((token, pending_response)) = pending_task.waiting {
@@ -175,15 +175,15 @@ impl ShareGroup {
         });
         let timeout_ms =
             step.settings.share.initialize_retry_interval_ms.max(step.settings.offsets_commit_timeout_ms);
-        let task = StateErrand {
-            id: (step.draw_id)(),
+        let task = StateTask {
+            id: (step.generate_id)(),
             group_id: self.id.clone(),
             state_epoch: self.group_epoch,
             changes,
             deadline_ms: step.now.timer_ms + timeout_ms,
         };
-        step.timers.set(&self.id, Timer::Errand, task.deadline_ms + REPORT_GRACE_MS);
-        step.effects.errands.push(task.clone());
+        step.timers.set(&self.id, Timer::StateTask, task.deadline_ms + REPORT_GRACE_MS);
+        step.effects.state_tasks.push(task.clone());
         self.pending_task = Some(PendingTask { task, since_ms: step.now.timer_ms, waiting });
     }
 

@@ -10,7 +10,7 @@ use crate::step::Step;
 
 impl ShareGroup {
     /// The next heartbeat rechecks the subscribed topics that were created, changed or deleted.
-    pub(crate) fn follow(&mut self, step: &mut Step<'_>, changes: &TopicChanges) {
+    pub(crate) fn on_topic_changes(&mut self, step: &mut Step<'_>, changes: &TopicChanges) {
         self.metadata_is_stale |= changes.changed.iter().any(|topic| self.is_subscribed_to(topic));
         if !changes.gone.is_empty() {
             self.forget_deleted_topics(step);

@@ -12,7 +12,7 @@ use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbea
 
 use super::*;
 use crate::group::consumer::tests::fixture::{Fixture, GROUP};
-use crate::{Answer, Request, Shard};
+use crate::{Request, Response, Shard};
 
 fn with_topic(partitions: i32) -> Fixture {
     let mut fixture = Fixture::new();
@@ -34,7 +34,7 @@ fn heartbeat(
         ..Default::default()
     };
     match fixture.send(1, Request::ShareGroupHeartbeat(request)).1 {
-        Some(Answer::ShareGroupHeartbeat(response)) => response,
+        Some(Response::ShareGroupHeartbeat(response)) => response,
         other => panic!("{other:?}"),
     }
 }
@@ -59,10 +59,10 @@ fn assigned(response: ShareGroupHeartbeatResponse) -> Vec<i32> {
 
 /// Completes the oldest state task, failing these partitions. Returns its changes.
 fn run(fixture: &mut Fixture, failing: &[i32]) -> Vec<StateChange> {
-    let task = fixture.errands.remove(0);
+    let task = fixture.state_tasks.remove(0);
     let mut report = task.report();
     report.failures.retain(|(_, partition), _| failing.contains(partition));
-    fixture.act(|shard, context| shard.hear(context, &report));
+    fixture.act(|shard, context| shard.on_state_task_report(context, &report));
     task.changes.into_values().collect()
 }
 
@@ -75,7 +75,7 @@ fn stable_group(partitions: i32) -> Fixture {
     fixture
 }
 
-fn alter(fixture: &mut Fixture, start_offset: i64) -> Option<Answer> {
+fn alter(fixture: &mut Fixture, start_offset: i64) -> Option<Response> {
     let partitions = vec![AlterShareGroupOffsetsRequestPartition { start_offset, ..Default::default() }];
     let topics =
         vec![AlterShareGroupOffsetsRequestTopic { topic_name: "t".into(), partitions, ..Default::default() }];
@@ -83,10 +83,10 @@ fn alter(fixture: &mut Fixture, start_offset: i64) -> Option<Answer> {
     fixture.send(0, Request::AlterShareGroupOffsets(request)).1
 }
 
-fn code_of(answer: Answer) -> ErrorCode {
+fn code_of(answer: Response) -> ErrorCode {
     ErrorCode::from_wire(match answer {
-        Answer::DeleteGroup(result) => result.error_code,
-        Answer::AlterShareGroupOffsets(it) => {
+        Response::DeleteGroup(result) => result.error_code,
+        Response::AlterShareGroupOffsets(it) => {
             it.responses.first().map_or(it.error_code, |it| it.partitions[0].error_code)
         }
         other => panic!("{other:?}"),
@@ -192,19 +192,19 @@ fn initialization_is_retried_after_a_failure_a_timeout_and_fencing() {
     let mut fixture = with_topic(2);
     join(&mut fixture, "a");
     run(&mut fixture, &[1]);
-    assert_eq!((beat(&mut fixture, "a").heartbeat_interval_ms, fixture.errands.len()), (100, 0));
+    assert_eq!((beat(&mut fixture, "a").heartbeat_interval_ms, fixture.state_tasks.len()), (100, 0));
     fixture.pass(100);
     beat(&mut fixture, "a");
     fixture.pass(32_000);
     beat(&mut fixture, "a");
     run(&mut fixture, &[]);
     assert!(group(&fixture).initialized().is_empty(), "that errand had been given up");
-    let mut fenced = fixture.errands.remove(0).report();
+    let mut fenced = fixture.state_tasks.remove(0).report();
     fenced.fencing_epoch = 70;
-    fixture.act(|shard, context| shard.hear(context, &fenced));
+    fixture.act(|shard, context| shard.on_state_task_report(context, &fenced));
     fixture.pass(400);
     beat(&mut fixture, "a");
-    assert_eq!(fixture.errands[0].state_epoch, 71);
+    assert_eq!(fixture.state_tasks[0].state_epoch, 71);
     assert_eq!(run(&mut fixture, &[]), [Initialize(-1); 2]);
     assert_eq!(assigned(beat(&mut fixture, "a")), [0, 1]);
 }
@@ -215,7 +215,7 @@ fn partitions_that_kafka_initialized_but_did_not_assign_are_assigned() {
     fixture.log.truncate(7);
     fixture.reload();
     fixture.pass(5000);
-    assert_eq!((assigned(beat(&mut fixture, "a")), fixture.errands.len()), (vec![0], 0));
+    assert_eq!((assigned(beat(&mut fixture, "a")), fixture.state_tasks.len()), (vec![0], 0));
 }
 
 #[test]
@@ -228,7 +228,7 @@ fn altering_offsets_is_exclusive_and_a_failure_keeps_the_old_state() {
     assert_eq!(join(&mut fixture, "a").error_code, ErrorCode::CoordinatorLoadInProgress.code());
     assert_eq!(run(&mut fixture, &[0]), [Initialize(5)]);
     assert_eq!(code_of(fixture.late_responses.remove(0).1), ErrorCode::CoordinatorNotAvailable);
-    assert_eq!((assigned(join(&mut fixture, "a")), fixture.errands.len()), (vec![0], 0));
+    assert_eq!((assigned(join(&mut fixture, "a")), fixture.state_tasks.len()), (vec![0], 0));
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn a_group_is_deleted_after_its_state_and_is_recreated_with_higher_epochs() {
         assert_eq!(fixture.group().is_none(), failing.is_empty());
     }
     join(&mut fixture, "a");
-    assert_eq!(fixture.errands[0].state_epoch, 5);
+    assert_eq!(fixture.state_tasks[0].state_epoch, 5);
 }
 
 /// All persistent state of the group.
@@ -259,7 +259,7 @@ fn random_event(fixture: &mut Fixture, random: u64) {
     match random % 16 {
         0..=2 => drop(heartbeat(fixture, member, 0, Some(topics))),
         3 | 4 => drop(heartbeat(fixture, member, -1, None)),
-        5..=8 if !fixture.errands.is_empty() => drop(run(fixture, &[(random >> 24) as i32 & 7])),
+        5..=8 if !fixture.state_tasks.is_empty() => drop(run(fixture, &[(random >> 24) as i32 & 7])),
         9 => drop(alter(fixture, 3)),
         10 => drop(fixture.send(2, Request::DeleteGroup(GROUP))),
         11 => fixture.add_partitions("t", 1),
@@ -285,7 +285,7 @@ fn random_events_replay_from_a_compacted_log_and_all_partitions_get_assigned() {
             fixture.pass(20_000);
             join(&mut fixture, "a");
             join(&mut fixture, "b");
-            while !fixture.errands.is_empty() {
+            while !fixture.state_tasks.is_empty() {
                 run(&mut fixture, &[]);
             }
         }

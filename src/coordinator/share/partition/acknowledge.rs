@@ -4,11 +4,11 @@ use klamm_protocol::ErrorCode;
 use thiserror::Error;
 
 use super::window::{Cause, State};
-use super::{SharePartition, Terms};
+use super::{ShareContext, SharePartition};
 use crate::share::DeliveryState;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Verdict {
+pub enum AcknowledgeType {
     /// The log has no record at this offset.
     Gap,
     Accept,
@@ -22,7 +22,7 @@ pub enum Verdict {
 pub struct Acknowledgement {
     pub first: i64,
     pub last: i64,
-    pub verdict: Verdict,
+    pub verdict: AcknowledgeType,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Error)]
@@ -73,11 +73,11 @@ impl Acknowledgement {
             let mut before = first - 1;
             for same in types.chunk_by(i8::eq) {
                 let verdict = match same[0] {
-                    0 => Verdict::Gap,
-                    1 => Verdict::Accept,
-                    2 => Verdict::Release,
-                    3 => Verdict::Reject,
-                    4 if may_renew => Verdict::Renew,
+                    0 => AcknowledgeType::Gap,
+                    1 => AcknowledgeType::Accept,
+                    2 => AcknowledgeType::Release,
+                    3 => AcknowledgeType::Reject,
+                    4 if may_renew => AcknowledgeType::Renew,
                     other => return Err(AcknowledgeError::Type(other)),
                 };
                 let last = if types.len() == 1 { last } else { before + same.len() as i64 };
@@ -102,7 +102,7 @@ impl SharePartition {
         &mut self,
         member: &str,
         acknowledgements: &[Acknowledgement],
-        context: Terms<'_>,
+        context: ShareContext<'_>,
     ) -> Result<(), AcknowledgeError> {
         let start = self.start_offset();
         for ack in acknowledgements.iter().filter(|ack| ack.last >= start) {
@@ -111,11 +111,11 @@ impl SharePartition {
         for ack in acknowledgements {
             for mut run in self.window.take(ack.first, ack.last) {
                 match ack.verdict {
-                    Verdict::Gap => self.finish(&run, DeliveryState::Archived),
-                    Verdict::Accept => self.finish(&run, DeliveryState::Acknowledged),
-                    Verdict::Release => self.release(run, context),
-                    Verdict::Reject => self.archive_or_dead_letter(run, Cause::Rejected, context),
-                    Verdict::Renew => {
+                    AcknowledgeType::Gap => self.finish(&run, DeliveryState::Archived),
+                    AcknowledgeType::Accept => self.finish(&run, DeliveryState::Acknowledged),
+                    AcknowledgeType::Release => self.release(run, context),
+                    AcknowledgeType::Reject => self.archive_or_dead_letter(run, Cause::Rejected, context),
+                    AcknowledgeType::Renew => {
                         if let State::Acquired(lock) = &mut run.state {
                             lock.until_ms = context.lock_end_ms();
                         }
@@ -127,8 +127,13 @@ impl SharePartition {
         Ok(())
     }
 
-    fn check(&self, member: &str, ack: Acknowledgement, context: Terms<'_>) -> Result<(), AcknowledgeError> {
-        if ack.verdict == Verdict::Renew && !context.settings.allows_renewal {
+    fn check(
+        &self,
+        member: &str,
+        ack: Acknowledgement,
+        context: ShareContext<'_>,
+    ) -> Result<(), AcknowledgeError> {
+        if ack.verdict == AcknowledgeType::Renew && !context.settings.allows_renewal {
             return Err(AcknowledgeError::NoRenewal);
         }
         if ack.last >= self.end {
@@ -140,7 +145,7 @@ impl SharePartition {
             });
         }
         // Offsets without records are archived before they are acquired; a member may still acknowledge them as gaps.
-        let needs_all = ack.verdict != Verdict::Gap;
+        let needs_all = ack.verdict != AcknowledgeType::Gap;
         let mut next = ack.first;
         for run in self.window.within(ack.first, ack.last) {
             if !run.is_held_by(member) || (needs_all && run.first > next) {

@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::delays::Timed;
+use super::delays::DelayedRecord;
 use super::window::{Lock, Run, State};
-use super::{SharePartition, Terms};
+use super::{ShareContext, SharePartition};
 use crate::share::DeliveryState;
 
 /// How much of the log one acquisition scans before it yields.
@@ -25,7 +25,7 @@ pub trait ShareLog {
     fn batch(&mut self, offset: i64) -> Option<LogBatch>;
 
     /// The batch's records that have a not-before time, by offset. `None` on a read error.
-    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>>;
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<DelayedRecord>>;
 
     /// Adds these records of a batch to the response; `false` on an error or if they do not fit.
     fn send(&mut self, batch: LogBatch, records: &[Acquired]) -> bool;
@@ -38,11 +38,11 @@ pub struct LogBatch {
     /// In bytes.
     pub size: usize,
     /// It has nothing to deliver: a control batch, an empty batch, or aborted records under `read_committed`.
-    pub is_void: bool,
+    pub is_skipped: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub struct Wanted<'a> {
+pub struct AcquireRequest<'a> {
     pub member: &'a Arc<str>,
     pub records_max: i64,
     /// Once a range has this many records, the next batch starts a new range.
@@ -79,8 +79,8 @@ impl SharePartition {
     pub fn acquire(
         &mut self,
         log: &mut dyn ShareLog,
-        request: Wanted<'_>,
-        context: Terms<'_>,
+        request: AcquireRequest<'_>,
+        context: ShareContext<'_>,
     ) -> Acquisition {
         self.has_delayed |= context.delays;
         self.follow_log_start(log.start_offset());
@@ -112,7 +112,7 @@ impl SharePartition {
     fn rescan_delays(&mut self, log: &mut dyn ShareLog) -> bool {
         let mut scanned = 0;
         while let Some(batch) = self.delays.next_unread().and_then(|offset| log.batch(offset)) {
-            let Some(times) = (if batch.is_void { Some(Vec::new()) } else { log.times(batch) }) else {
+            let Some(times) = (if batch.is_skipped { Some(Vec::new()) } else { log.times(batch) }) else {
                 break;
             };
             self.delays.restore(&times, batch.last + 1);
@@ -126,14 +126,19 @@ impl SharePartition {
 
     /// As in Kafka, the window spans the lock limit from the start offset. With delayed records, only the records in
     /// the window count.
-    fn free_capacity(&self, context: Terms<'_>) -> i64 {
+    fn free_capacity(&self, context: ShareContext<'_>) -> i64 {
         let locks_max = i64::from(context.settings.record_locks_max);
         let is_sparse = context.delays || !self.delays.is_empty();
         locks_max - if is_sparse { self.window.count() } else { self.end - self.start_offset() }
     }
 
     /// Adds records to the window until enough are available; `true` if it yielded early.
-    fn admit(&mut self, log: &mut dyn ShareLog, request: Wanted<'_>, context: Terms<'_>) -> bool {
+    fn admit(
+        &mut self,
+        log: &mut dyn ShareLog,
+        request: AcquireRequest<'_>,
+        context: ShareContext<'_>,
+    ) -> bool {
         let available: i64 = self.window.available_from(0).map(Run::count).sum();
         let count_wanted = self.window.count() - available + request.records_max;
         let mut scanned = 0;
@@ -148,8 +153,8 @@ impl SharePartition {
             }
             let Some(batch) = log.batch(self.end) else { return false };
             scanned += HEADER_SCAN_BYTES;
-            self.skip_to(if batch.is_void { batch.last + 1 } else { batch.first });
-            if batch.is_void {
+            self.skip_to(if batch.is_skipped { batch.last + 1 } else { batch.first });
+            if batch.is_skipped {
                 continue;
             }
             if !context.delays && self.delays.is_empty() {
@@ -170,7 +175,7 @@ impl SharePartition {
     }
 
     /// Admits up to `count` records of a batch that are not delayed.
-    fn admit_batch(&mut self, last: i64, mut count: i64, context: Terms<'_>) {
+    fn admit_batch(&mut self, last: i64, mut count: i64, context: ShareContext<'_>) {
         while count > 0 && self.end <= last {
             let first = self.end;
             let timed = self.read_ahead.times.front().copied();
@@ -206,8 +211,8 @@ impl SharePartition {
     fn lock_available(
         &mut self,
         log: &mut dyn ShareLog,
-        request: Wanted<'_>,
-        context: Terms<'_>,
+        request: AcquireRequest<'_>,
+        context: ShareContext<'_>,
     ) -> Vec<Acquired> {
         let mut acquired: Vec<Acquired> = Vec::new();
         let (mut from, mut left) = (0, request.records_max);
@@ -216,7 +221,7 @@ impl SharePartition {
             let Some(batch) = log.batch(first.max(from)) else { break };
             from = batch.last + 1;
             // Compaction may have removed them since they entered the window.
-            self.archive_available(first, if batch.is_void { batch.last } else { batch.first - 1 });
+            self.archive_available(first, if batch.is_skipped { batch.last } else { batch.first - 1 });
             let count = if request.is_strict { left } else { left.max(BATCH_RECORDS_MAX) };
             let (chosen, is_last) = self.choose(batch, count, acquired.is_empty(), context);
             if !chosen.is_empty() && !log.send(batch, &chosen) {
@@ -244,7 +249,7 @@ impl SharePartition {
         batch: LogBatch,
         mut count: i64,
         is_first: bool,
-        context: Terms<'_>,
+        context: ShareContext<'_>,
     ) -> (Vec<Acquired>, bool) {
         let mut chosen = Vec::new();
         for run in self.window.within(batch.first, batch.last).filter(|run| run.state == State::Available) {
@@ -264,7 +269,7 @@ impl SharePartition {
         (chosen, false)
     }
 
-    fn lock(&mut self, records: Acquired, member: &Arc<str>, context: Terms<'_>) {
+    fn lock(&mut self, records: Acquired, member: &Arc<str>, context: ShareContext<'_>) {
         for run in self.window.take(records.first, records.last) {
             let state = State::Acquired(Lock { member: Arc::clone(member), until_ms: context.lock_end_ms() });
             self.window.put(Run { state, delivery_count: records.delivery_count, ..run });
@@ -275,7 +280,7 @@ impl SharePartition {
 /// The not-before times of the batch being admitted, cached so that it is read once.
 #[derive(Debug, Default)]
 pub(super) struct ReadAhead {
-    times: VecDeque<Timed>,
+    times: VecDeque<DelayedRecord>,
     /// The offset after the batch.
     until: i64,
 }

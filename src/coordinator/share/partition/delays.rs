@@ -12,20 +12,20 @@ use crate::share::DelayMark;
 
 /// A record with a not-before time. Sorts in release order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Timed {
+pub struct DelayedRecord {
     pub not_before_ms: i64,
     pub offset: i64,
 }
 
-const BEFORE_ALL: Timed = Timed { not_before_ms: i64::MIN, offset: i64::MIN };
+const BEFORE_ALL: DelayedRecord = DelayedRecord { not_before_ms: i64::MIN, offset: i64::MIN };
 
 #[derive(Debug, Default)]
 pub(super) struct Delays {
-    waiting: BinaryHeap<Reverse<Timed>>,
+    waiting: BinaryHeap<Reverse<DelayedRecord>>,
     /// The same records as a bitmap, in words keyed by `offset / 64`. The lowest pins the start offset.
     offsets: BTreeMap<i64, u64>,
     /// The last record released since the queue was last empty.
-    released: Option<Timed>,
+    released: Option<DelayedRecord>,
     /// The range that a new leader has yet to rescan.
     unread: Range<i64>,
     /// The estimated number of delayed records in that range.
@@ -36,7 +36,7 @@ impl Delays {
     /// Resumes from a stored mark that covers about `count` delayed records.
     pub(super) fn resume(mark: &DelayMark, count: usize) -> Self {
         Self {
-            released: Some(Timed { not_before_ms: mark.released_ms, offset: mark.released_offset }),
+            released: Some(DelayedRecord { not_before_ms: mark.released_ms, offset: mark.released_offset }),
             unread: mark.first_waiting..mark.scanned_to,
             unread_count: count,
             ..Self::default()
@@ -46,7 +46,7 @@ impl Delays {
     /// The mark that covers the offsets below `scanned_to`.
     pub(super) fn mark(&self, scanned_to: i64) -> DelayMark {
         let first_waiting = self.first_offset().unwrap_or(scanned_to);
-        let Timed { not_before_ms: released_ms, offset: released_offset } =
+        let DelayedRecord { not_before_ms: released_ms, offset: released_offset } =
             self.released.unwrap_or(BEFORE_ALL);
         DelayMark { first_waiting, scanned_to, released_ms, released_offset }
     }
@@ -75,7 +75,7 @@ impl Delays {
 
     /// Delays a new record if necessary. While others are delayed, a due record is queued too, to preserve the release
     /// order.
-    pub(super) fn hold(&mut self, record: Timed, now_ms: i64) -> bool {
+    pub(super) fn hold(&mut self, record: DelayedRecord, now_ms: i64) -> bool {
         if self.is_empty() {
             self.released = None;
             if record.not_before_ms <= now_ms {
@@ -103,7 +103,7 @@ impl Delays {
     }
 
     /// Adds the records that the rescan found below `next`.
-    pub(super) fn restore(&mut self, records: &[Timed], next: i64) {
+    pub(super) fn restore(&mut self, records: &[DelayedRecord], next: i64) {
         for record in records {
             if self.unread.contains(&record.offset) && self.add(*record) {
                 self.unread_count = self.unread_count.saturating_sub(1);
@@ -125,7 +125,7 @@ impl Delays {
         true
     }
 
-    fn add(&mut self, record: Timed) -> bool {
+    fn add(&mut self, record: DelayedRecord) -> bool {
         let waits = Some(record) > self.released;
         if waits {
             self.waiting.push(Reverse(record));

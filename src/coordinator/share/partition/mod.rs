@@ -23,11 +23,11 @@ mod window;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-pub use acknowledge::{AcknowledgeError, Acknowledgement, Verdict};
+pub use acknowledge::{AcknowledgeError, AcknowledgeType, Acknowledgement};
 use acquire::ReadAhead;
-pub use acquire::{Acquired, Acquisition, LogBatch, ShareLog, Wanted};
+pub use acquire::{AcquireRequest, Acquired, Acquisition, LogBatch, ShareLog};
+pub use delays::DelayedRecord;
 use delays::Delays;
-pub use delays::Timed;
 use klamm_config::DeliverySettings;
 use progress::Unwritten;
 pub use window::Cause;
@@ -37,14 +37,14 @@ use super::{DeliveryState, StateBatch};
 use crate::step::Now;
 
 #[derive(Clone, Copy)]
-pub struct Terms<'a> {
+pub struct ShareContext<'a> {
     pub now: Now,
     pub settings: &'a DeliverySettings,
     /// The topic has `klamm.delivery.delay.enable`.
     pub delays: bool,
 }
 
-impl Terms<'_> {
+impl ShareContext<'_> {
     /// The expiration of a lock taken now, on the monotonic clock.
     #[must_use]
     pub fn lock_end_ms(self) -> i64 {
@@ -124,7 +124,7 @@ impl SharePartition {
     }
 
     /// Releases the records whose locks have expired; `true` if there were any.
-    pub fn expire_locks(&mut self, context: Terms<'_>) -> bool {
+    pub fn expire_locks(&mut self, context: ShareContext<'_>) -> bool {
         let expired = self
             .window
             .take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= context.now.timer_ms));
@@ -134,7 +134,7 @@ impl SharePartition {
     }
 
     /// Releases all records of a member whose share session has ended.
-    pub fn release_member(&mut self, member: &str, context: Terms<'_>) {
+    pub fn release_member(&mut self, member: &str, context: ShareContext<'_>) {
         for run in self.window.take_where(|run| run.is_held_by(member)) {
             self.release(run, context);
         }
@@ -171,7 +171,7 @@ impl SharePartition {
 
     /// The records that are acquired, were delivered before, or are delayed.
     #[must_use]
-    pub fn in_flight(&self, context: Terms<'_>) -> InFlight {
+    pub fn in_flight(&self, context: ShareContext<'_>) -> InFlight {
         let records = self.window.runs().filter(|run| run.delivery_count > 0).map(|run| Unfinished {
             first: run.first,
             last: run.last,
@@ -195,7 +195,7 @@ impl SharePartition {
         }
     }
 
-    fn release(&mut self, run: Run, context: Terms<'_>) {
+    fn release(&mut self, run: Run, context: ShareContext<'_>) {
         if run.delivery_count >= context.settings.delivery_count_limit {
             self.archive_or_dead_letter(run, Cause::DeliveryLimit, context);
         } else {
@@ -203,7 +203,7 @@ impl SharePartition {
         }
     }
 
-    fn archive_or_dead_letter(&mut self, run: Run, cause: Cause, context: Terms<'_>) {
+    fn archive_or_dead_letter(&mut self, run: Run, cause: Cause, context: ShareContext<'_>) {
         match context.settings.dead_letter_topic {
             Some(_) => self.change(run, State::Archiving(cause)),
             None => self.finish(&run, DeliveryState::Archived),

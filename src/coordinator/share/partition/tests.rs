@@ -22,12 +22,12 @@ impl ShareLog for TestLog {
 
     fn batch(&mut self, offset: i64) -> Option<LogBatch> {
         let first = offset / 10 * 10;
-        (offset < self.end).then_some(LogBatch { first, last: first + 9, size: 100, is_void: false })
+        (offset < self.end).then_some(LogBatch { first, last: first + 9, size: 100, is_skipped: false })
     }
 
-    fn times(&mut self, batch: LogBatch) -> Option<Vec<Timed>> {
+    fn times(&mut self, batch: LogBatch) -> Option<Vec<DelayedRecord>> {
         let times = self.times.range(batch.first..=batch.last);
-        Some(times.map(|(&offset, &not_before_ms)| Timed { not_before_ms, offset }).collect())
+        Some(times.map(|(&offset, &not_before_ms)| DelayedRecord { not_before_ms, offset }).collect())
     }
 
     fn send(&mut self, _: LogBatch, _: &[Acquired]) -> bool {
@@ -54,10 +54,10 @@ impl Leader {
     }
 
     fn acquire(&mut self, member: &str, records_max: i64) -> Vec<(i64, i64, i16)> {
-        let context = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        let context = ShareContext { now: self.now, settings: &self.settings, delays: self.delays };
         self.share.expire_locks(context);
         let request =
-            Wanted { member: &member.into(), records_max, batch_size: records_max, is_strict: true };
+            AcquireRequest { member: &member.into(), records_max, batch_size: records_max, is_strict: true };
         loop {
             let got = self.share.acquire(&mut self.log, request, context);
             if !got.records.is_empty() || got.again_after_ms != Some(0) {
@@ -70,9 +70,9 @@ impl Leader {
         &mut self,
         member: &str,
         (first, last): (i64, i64),
-        verdict: Verdict,
+        verdict: AcknowledgeType,
     ) -> Result<(), AcknowledgeError> {
-        let context = Terms { now: self.now, settings: &self.settings, delays: self.delays };
+        let context = ShareContext { now: self.now, settings: &self.settings, delays: self.delays };
         self.share.acknowledge(member, &[Acknowledgement { first, last, verdict }], context)
     }
 
@@ -81,7 +81,7 @@ impl Leader {
         let mut count = 0;
         while let acquired @ [_, ..] = &self.acquire("a", 500)[..] {
             for &(first, last, _) in acquired {
-                self.acknowledge("a", (first, last), Verdict::Accept).unwrap();
+                self.acknowledge("a", (first, last), AcknowledgeType::Accept).unwrap();
                 count += last - first + 1;
             }
             self.write();
@@ -90,7 +90,7 @@ impl Leader {
     }
 
     fn in_flight(&self) -> InFlight {
-        self.share.in_flight(Terms { now: self.now, settings: &self.settings, delays: self.delays })
+        self.share.in_flight(ShareContext { now: self.now, settings: &self.settings, delays: self.delays })
     }
 
     fn write(&mut self) -> Progress {
@@ -107,11 +107,11 @@ fn a_lock_expires_unless_renewed_and_a_late_acknowledgement_is_rejected() {
     assert_eq!(leader.acquire("a", 10), [(0, 9, 1)]);
     leader.now.timer_ms = 29_999;
     assert_eq!(leader.acquire("b", 10), []);
-    leader.acknowledge("a", (0, 3), Verdict::Renew).unwrap();
+    leader.acknowledge("a", (0, 3), AcknowledgeType::Renew).unwrap();
     leader.now.timer_ms = 30_000;
     assert_eq!(leader.acquire("b", 10), [(4, 9, 2)]);
-    assert_eq!(leader.acknowledge("a", (0, 9), Verdict::Accept), Err(AcknowledgeError::NotHeld(4)));
-    leader.acknowledge("a", (0, 3), Verdict::Accept).unwrap();
+    assert_eq!(leader.acknowledge("a", (0, 9), AcknowledgeType::Accept), Err(AcknowledgeError::NotHeld(4)));
+    leader.acknowledge("a", (0, 3), AcknowledgeType::Accept).unwrap();
     assert_eq!(leader.share.start_offset(), 4);
 }
 
@@ -120,7 +120,7 @@ fn one_unfinished_record_holds_the_window_at_the_limit_of_locks() {
     let mut leader = Leader::of(5000, []);
     assert_eq!(leader.acquire("slow", 1), [(0, 0, 1)]);
     assert_eq!((leader.drain(), leader.write().complete_count), (1999, 1999));
-    leader.acknowledge("slow", (0, 0), Verdict::Reject).unwrap();
+    leader.acknowledge("slow", (0, 0), AcknowledgeType::Reject).unwrap();
     assert_eq!(leader.drain(), 3000);
 }
 
@@ -129,7 +129,8 @@ fn a_poison_record_does_not_archive_its_neighbors() {
     let mut leader = Leader::of(10, []);
     leader.settings.dead_letter_topic = Some("dlq.jobs".to_owned());
     while let [(first, last, _), ..] = leader.acquire("a", 10)[..] {
-        let verdict = if (first..=last).contains(&6) { Verdict::Release } else { Verdict::Accept };
+        let verdict =
+            if (first..=last).contains(&6) { AcknowledgeType::Release } else { AcknowledgeType::Accept };
         leader.acknowledge("a", (first, last), verdict).unwrap();
     }
     assert_eq!(leader.share.dead_letters(), [], "not before the share coordinator knows");

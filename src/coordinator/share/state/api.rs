@@ -9,7 +9,7 @@ use thiserror::Error;
 use crate::Now;
 use crate::share::{Progress, ShareKey, Summary};
 
-pub struct Surroundings<'a> {
+pub struct StepContext<'a> {
     pub now: Now,
     pub image: &'a Image,
     pub settings: &'a ShareCoordinatorSettings,
@@ -73,11 +73,11 @@ pub struct Request {
 }
 
 /// The state for reads; an empty state otherwise.
-pub type Answer = Result<State, Refusal>;
+pub type Response = Result<State, StateError>;
 
 /// A failed request changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-pub enum Refusal {
+pub enum StateError {
     #[error("the {0} must not be negative")]
     Negative(&'static str),
     #[error("a state batch has an invalid offset range or an unknown delivery state")]
@@ -86,23 +86,23 @@ pub enum Refusal {
         "the share partition is not initialized; the group coordinator initializes it when a member subscribes"
     )]
     Uninitialized,
-    #[error("leader epoch {asked} is fenced: the share partition was read at leader epoch {current}")]
-    LeaderEpoch { asked: i32, current: i32 },
-    #[error("state epoch {asked} is fenced: the share partition is at state epoch {current}")]
-    StateEpoch { asked: i32, current: i32 },
+    #[error("leader epoch {requested} is fenced: the share partition was read at leader epoch {current}")]
+    LeaderEpoch { requested: i32, current: i32 },
+    #[error("state epoch {requested} is fenced: the share partition is at state epoch {current}")]
+    StateEpoch { requested: i32, current: i32 },
     #[error("stale write: the share partition has changed since; read its state again")]
-    Overtaken,
+    StaleWrite,
     #[error("{}", .0.message())]
     Code(ErrorCode),
 }
 
-impl Refusal {
+impl StateError {
     #[must_use]
     pub fn code(self) -> ErrorCode {
         match self {
             Self::Negative(_) | Self::InvalidBatch | Self::Uninitialized => ErrorCode::InvalidRequest,
             Self::LeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
-            Self::StateEpoch { .. } | Self::Overtaken => ErrorCode::FencedStateEpoch,
+            Self::StateEpoch { .. } | Self::StaleWrite => ErrorCode::FencedStateEpoch,
             Self::Code(code) => code,
         }
     }

@@ -13,7 +13,7 @@ use klamm_protocol::messages::{
     write_share_group_state_request,
 };
 
-use super::api::{Refusal, State};
+use super::api::{State, StateError};
 use crate::share::{DelayMark, DeliveryState, Progress, StateBatch};
 
 const DELAY_MARK: u32 = 10_000;
@@ -71,12 +71,12 @@ impl State {
 /// The state batch type of one of Kafka's messages.
 pub(super) trait WireBatch: Sized {
     fn encode_all(batches: &[StateBatch]) -> Vec<Self>;
-    fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, Refusal>;
+    fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, StateError>;
 }
 
-fn checked(first: i64, last: i64, state: i8, delivery_count: i16) -> Result<StateBatch, Refusal> {
+fn checked(first: i64, last: i64, state: i8, delivery_count: i16) -> Result<StateBatch, StateError> {
     let is_range = first >= 0 && (first..i64::MAX).contains(&last);
-    let state = DeliveryState::from_id(state).filter(|_| is_range).ok_or(Refusal::InvalidBatch)?;
+    let state = DeliveryState::from_id(state).filter(|_| is_range).ok_or(StateError::InvalidBatch)?;
     Ok(StateBatch { first, last, state, delivery_count })
 }
 
@@ -94,7 +94,7 @@ macro_rules! wire_batches {
                 batches.iter().map(encode).collect()
             }
 
-            fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, Refusal> {
+            fn decode_all(batches: &[Self]) -> Result<Vec<StateBatch>, StateError> {
                 let decode = |it: &Self| checked(it.first_offset, it.last_offset, it.delivery_state, it.delivery_count);
                 batches.iter().map(decode).collect()
             }

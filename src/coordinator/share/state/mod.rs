@@ -21,7 +21,7 @@ mod records;
 mod shard;
 mod wire;
 
-pub use api::{Answer, Operation, Refusal, Request, State, Surroundings};
+pub use api::{Operation, Request, Response, State, StateError, StepContext};
 pub use records::{Change, StateRecord, batches_of, replay};
 pub use shard::Shard;
-pub use wire::{Place, StateApi};
+pub use wire::{StateApi, TopicIdPartition};

@@ -12,7 +12,7 @@ use klamm_types::Offset;
 use thiserror::Error;
 use tracing::warn;
 
-use super::api::{Refusal, State};
+use super::api::{State, StateError};
 use super::fields::WireBatch;
 use super::shard::Shard;
 use crate::log::{LogError, build_batches, read_batches};
@@ -59,7 +59,7 @@ enum RecordError {
     #[error(transparent)]
     Malformed(#[from] DecodeError),
     #[error(transparent)]
-    Invalid(#[from] Refusal),
+    Invalid(#[from] StateError),
 }
 
 impl StateRecord {
@@ -117,7 +117,7 @@ impl StateRecord {
     }
 }
 
-fn snapshot_of(value: &ShareSnapshotValue) -> Result<Change, Refusal> {
+fn snapshot_of(value: &ShareSnapshotValue) -> Result<Change, StateError> {
     let progress = Progress {
         state_epoch: value.state_epoch,
         start_offset: value.start_offset,
@@ -133,7 +133,7 @@ fn snapshot_of(value: &ShareSnapshotValue) -> Result<Change, Refusal> {
     })
 }
 
-fn update_of(value: &ShareUpdateValue) -> Result<Change, Refusal> {
+fn update_of(value: &ShareUpdateValue) -> Result<Change, StateError> {
     let progress = Progress {
         start_offset: value.start_offset,
         complete_count: value.delivery_complete_count,

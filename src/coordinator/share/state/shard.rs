@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use klamm_protocol::ErrorCode;
 use klamm_types::Offset;
 
-use super::api::{Answer, Operation, Refusal, Request, State, Surroundings};
+use super::api::{Operation, Request, Response, State, StateError, StepContext};
 use super::combining::combine;
 use super::records::{Change, StateRecord};
 use crate::share::{NO_OFFSET, Progress, ShareKey};
@@ -51,7 +51,7 @@ impl Shard {
     }
 
     /// Call after the log is replayed.
-    pub fn loaded(&mut self, context: &Surroundings<'_>) {
+    pub fn loaded(&mut self, context: &StepContext<'_>) {
         self.next_tick_ms = Some(context.now.timer_ms + context.settings.cold_snapshot_interval_ms);
         self.cold_below = context.log_end;
     }
@@ -70,7 +70,7 @@ impl Shard {
 
     /// Rewrites the snapshots of cold share partitions, which would prevent pruning. Does nothing if the log has only
     /// the latest snapshots.
-    pub fn tick(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
+    pub fn tick(&mut self, context: &StepContext<'_>) -> Vec<StateRecord> {
         let has_waste = context.log_end.0 - self.needed_from(context.log_end).0 > self.entries.len() as i64;
         let cold = self.entries.iter().filter(|(key, entry)| {
             has_waste && entry.snapshot_offset < self.cold_below && fits(context, key, &entry.state)
@@ -81,12 +81,12 @@ impl Shard {
         };
         let records: Vec<_> = cold.map(repeat).collect();
         let log_end = self.apply_all(context, &records);
-        self.loaded(&Surroundings { log_end, ..*context });
+        self.loaded(&StepContext { log_end, ..*context });
         records
     }
 
     /// Writes tombstones for the share partitions of deleted topics.
-    pub fn forget_deleted(&mut self, context: &Surroundings<'_>) -> Vec<StateRecord> {
+    pub fn forget_deleted(&mut self, context: &StepContext<'_>) -> Vec<StateRecord> {
         let gone = self.entries.keys().filter(|key| context.image.topic_by_id(key.topic_id).is_none());
         let records: Vec<_> =
             gone.map(|key| StateRecord { key: key.clone(), change: Change::Tombstone }).collect();
@@ -94,10 +94,10 @@ impl Shard {
         records
     }
 
-    pub fn handle(&mut self, context: &Surroundings<'_>, request: Request) -> (Option<StateRecord>, Answer) {
-        let Request { operation, key, state: asked } = request;
-        let (sequence, start_offset) = (asked.sequence, asked.progress.start_offset);
-        let record = match self.decide(context, operation, &key, asked) {
+    pub fn handle(&mut self, context: &StepContext<'_>, request: Request) -> (Option<StateRecord>, Response) {
+        let Request { operation, key, state: requested } = request;
+        let (sequence, start_offset) = (requested.sequence, requested.progress.start_offset);
+        let record = match self.decide(context, operation, &key, requested) {
             Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
             Err(refusal) => return (None, Err(refusal)),
         };
@@ -117,35 +117,38 @@ impl Shard {
 
     fn decide(
         &self,
-        context: &Surroundings<'_>,
+        context: &StepContext<'_>,
         operation: Operation,
         key: &ShareKey,
-        asked: State,
-    ) -> Result<Option<Change>, Refusal> {
-        check(context, key, &asked)?;
+        requested: State,
+    ) -> Result<Option<Change>, StateError> {
+        check(context, key, &requested)?;
         match (operation, self.entries.get(key)) {
-            (Operation::Read | Operation::Write, None) => Err(Refusal::Uninitialized),
-            _ if !key.is_in(context.image) => Err(Refusal::Code(ErrorCode::UnknownTopicOrPartition)),
+            (Operation::Read | Operation::Write, None) => Err(StateError::Uninitialized),
+            _ if !key.is_in(context.image) => Err(StateError::Code(ErrorCode::UnknownTopicOrPartition)),
             (Operation::Summarize, _) | (Operation::Delete, None) => Ok(None),
             (Operation::Delete, Some(_)) => Ok(Some(Change::Tombstone)),
-            (Operation::Initialize, Some(entry)) => entry.initialize(context, &asked.progress),
+            (Operation::Initialize, Some(entry)) => entry.initialize(context, &requested.progress),
             (Operation::Initialize, None) => {
-                Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(context, &asked.progress)))
+                Ok(Some(Entry { snapshot_epoch: -1, ..Entry::default() }.begin(context, &requested.progress)))
             }
             (Operation::Read | Operation::Write, Some(entry))
-                if asked.leader_epoch < entry.state.leader_epoch =>
+                if requested.leader_epoch < entry.state.leader_epoch =>
             {
-                Err(Refusal::LeaderEpoch { asked: asked.leader_epoch, current: entry.state.leader_epoch })
+                Err(StateError::LeaderEpoch {
+                    requested: requested.leader_epoch,
+                    current: entry.state.leader_epoch,
+                })
             }
             (Operation::Read, Some(entry)) => {
-                Ok(entry.read(&asked).map(|update| entry.change(context, key, update)))
+                Ok(entry.read(&requested).map(|update| entry.change(context, key, update)))
             }
-            (Operation::Write, Some(entry)) => Ok(Some(entry.change(context, key, entry.write(asked)?))),
+            (Operation::Write, Some(entry)) => Ok(Some(entry.change(context, key, entry.write(requested)?))),
         }
     }
 
     /// Returns the offset after the records.
-    fn apply_all(&mut self, context: &Surroundings<'_>, records: &[StateRecord]) -> Offset {
+    fn apply_all(&mut self, context: &StepContext<'_>, records: &[StateRecord]) -> Offset {
         records.iter().fold(context.log_end, |offset, record| {
             self.apply(offset, record);
             Offset(offset.0 + 1)
@@ -180,20 +183,24 @@ impl Entry {
         self.sequence = self.sequence.max(update.sequence);
     }
 
-    fn initialize(&self, context: &Surroundings<'_>, asked: &Progress) -> Result<Option<Change>, Refusal> {
+    fn initialize(
+        &self,
+        context: &StepContext<'_>,
+        requested: &Progress,
+    ) -> Result<Option<Change>, StateError> {
         let current = self.state.progress.state_epoch;
-        match asked.state_epoch.cmp(&current) {
-            Ordering::Less => Err(Refusal::StateEpoch { asked: asked.state_epoch, current }),
+        match requested.state_epoch.cmp(&current) {
+            Ordering::Less => Err(StateError::StateEpoch { requested: requested.state_epoch, current }),
             // Kafka resets the state here, so a duplicated request redelivers finished records.
-            Ordering::Equal if self.initial_offset.is_none_or(|offset| offset == asked.start_offset) => {
+            Ordering::Equal if self.initial_offset.is_none_or(|offset| offset == requested.start_offset) => {
                 Ok(None)
             }
-            Ordering::Equal | Ordering::Greater => Ok(Some(self.begin(context, asked))),
+            Ordering::Equal | Ordering::Greater => Ok(Some(self.begin(context, requested))),
         }
     }
 
-    fn begin(&self, context: &Surroundings<'_>, asked: &Progress) -> Change {
-        let Progress { state_epoch, start_offset, .. } = *asked;
+    fn begin(&self, context: &StepContext<'_>, requested: &Progress) -> Change {
+        let Progress { state_epoch, start_offset, .. } = *requested;
         let complete_count = if start_offset == NO_OFFSET { -1 } else { 0 };
         let progress = Progress { state_epoch, start_offset, complete_count, ..Progress::default() };
         let state = State { leader_epoch: self.state.leader_epoch, sequence: None, progress };
@@ -201,26 +208,30 @@ impl Entry {
     }
 
     /// The update that fences writes issued before this read, if one is needed.
-    fn read(&self, asked: &State) -> Option<State> {
-        let sequence = self.state.sequence.and(self.sequence.max(asked.sequence));
-        let has_changed = (asked.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
+    fn read(&self, requested: &State) -> Option<State> {
+        let sequence = self.state.sequence.and(self.sequence.max(requested.sequence));
+        let has_changed =
+            (requested.leader_epoch, sequence) != (self.state.leader_epoch, self.state.sequence);
         has_changed.then(|| State {
-            leader_epoch: asked.leader_epoch,
+            leader_epoch: requested.leader_epoch,
             sequence,
             ..self.state.without_batches()
         })
     }
 
     /// The update that a write produces.
-    fn write(&self, State { sequence, mut progress, .. }: State) -> Result<State, Refusal> {
+    fn write(&self, State { sequence, mut progress, .. }: State) -> Result<State, StateError> {
         let known = &self.state.progress;
         // A higher epoch is as wrong as a lower one: it belongs to a deleted group with the same id.
         if progress.state_epoch != known.state_epoch {
-            return Err(Refusal::StateEpoch { asked: progress.state_epoch, current: known.state_epoch });
+            return Err(StateError::StateEpoch {
+                requested: progress.state_epoch,
+                current: known.state_epoch,
+            });
         }
         let is_unread = self.initial_offset.is_some() && self.sequence.is_none();
         if sequence.is_some() && (is_unread || sequence < self.sequence) {
-            return Err(Refusal::Overtaken);
+            return Err(StateError::StaleWrite);
         }
         // Kafka's leaders have several writes in flight, which arrive in any order.
         match progress.start_offset.cmp(&known.start_offset) {
@@ -238,7 +249,7 @@ impl Entry {
 
     /// Turns an update into a record, or into a snapshot if one is due. A state too large for one record continues with
     /// updates.
-    fn change(&self, context: &Surroundings<'_>, key: &ShareKey, update: State) -> Change {
+    fn change(&self, context: &StepContext<'_>, key: &ShareKey, update: State) -> Change {
         if self.updates >= context.settings.updates_per_snapshot {
             let mut state = self.state.clone();
             merge(&mut state, &update);
@@ -249,7 +260,7 @@ impl Entry {
         Change::Update { snapshot_epoch: self.snapshot_epoch, state: update }
     }
 
-    fn next_snapshot(&self, context: &Surroundings<'_>, created_ms: i64, state: State) -> Change {
+    fn next_snapshot(&self, context: &StepContext<'_>, created_ms: i64, state: State) -> Change {
         let snapshot_epoch = self.snapshot_epoch.wrapping_add(1);
         Change::Snapshot { snapshot_epoch, created_ms, written_ms: context.now.wall_ms, state }
     }
@@ -267,21 +278,21 @@ fn merge(state: &mut State, update: &State) {
     combine(progress, &update.batches);
 }
 
-fn fits(context: &Surroundings<'_>, key: &ShareKey, state: &State) -> bool {
+fn fits(context: &StepContext<'_>, key: &ShareKey, state: &State) -> bool {
     StateRecord::bytes_max(key, state.progress.batches.len()) <= context.record_bytes_max
 }
 
 /// The validation that does not depend on the shard's state.
-fn check(context: &Surroundings<'_>, key: &ShareKey, asked: &State) -> Result<(), Refusal> {
+fn check(context: &StepContext<'_>, key: &ShareKey, requested: &State) -> Result<(), StateError> {
     let numbers = [
         ("partition", key.partition),
-        ("leader epoch", asked.leader_epoch),
-        ("state epoch", asked.progress.state_epoch),
+        ("leader epoch", requested.leader_epoch),
+        ("state epoch", requested.progress.state_epoch),
     ];
     match numbers.into_iter().find(|(_, number)| *number < 0) {
-        Some((name, _)) => Err(Refusal::Negative(name)),
+        Some((name, _)) => Err(StateError::Negative(name)),
         // A failed append would force a reload of the whole shard.
-        None if !fits(context, key, asked) => Err(Refusal::Code(ErrorCode::MessageTooLarge)),
+        None if !fits(context, key, requested) => Err(StateError::Code(ErrorCode::MessageTooLarge)),
         None => Ok(()),
     }
 }

@@ -6,25 +6,25 @@ use std::collections::BTreeMap;
 use klamm_protocol::{ErrorCode, Request, Str, messages};
 use klamm_types::Uuid;
 
-use super::api::{Answer, Operation, Refusal, State};
+use super::api::{Operation, Response, State, StateError};
 use super::fields::WireBatch;
 use crate::share::Progress;
 
-pub type Place = (Uuid, i32);
+pub type TopicIdPartition = (Uuid, i32);
 
 /// The request of one of the five APIs.
 pub trait StateApi: Request<Response: Send + 'static> + Send + 'static {
     const OPERATION: Operation;
 
-    fn asking(group: &str, asked: Vec<(Place, State)>) -> Self;
+    fn build_request(group: &str, requested: Vec<(TopicIdPartition, State)>) -> Self;
 
     fn group(&self) -> &str;
 
-    fn asked(&self) -> Vec<(Place, Result<State, Refusal>)>;
+    fn request_entries(&self) -> Vec<(TopicIdPartition, Result<State, StateError>)>;
 
-    fn answering(answers: Vec<(Place, Answer)>) -> Self::Response;
+    fn build_response(entries: Vec<(TopicIdPartition, Response)>) -> Self::Response;
 
-    fn answered(response: &Self::Response) -> Vec<(Place, Answer)>;
+    fn response_entries(response: &Self::Response) -> Vec<(TopicIdPartition, Response)>;
 }
 
 /// The fields of a partition entry besides its index and error.
@@ -33,12 +33,15 @@ trait Fields: Default {
         Self::default()
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         Ok(State::default())
     }
 }
 
-fn by_topic<T, P>(all: Vec<(Place, T)>, entry: impl Fn(i32, T) -> P) -> impl Iterator<Item = (Uuid, Vec<P>)> {
+fn by_topic<T, P>(
+    all: Vec<(TopicIdPartition, T)>,
+    entry: impl Fn(i32, T) -> P,
+) -> impl Iterator<Item = (Uuid, Vec<P>)> {
     let mut topics: BTreeMap<Uuid, Vec<P>> = BTreeMap::new();
     for ((topic_id, partition), one) in all {
         topics.entry(topic_id).or_default().push(entry(partition, one));
@@ -47,16 +50,16 @@ fn by_topic<T, P>(all: Vec<(Place, T)>, entry: impl Fn(i32, T) -> P) -> impl Ite
 }
 
 macro_rules! state_apis {
-    ($($operation:ident: $asks:ident::{$request:ident, $topic:ident} => $answers:ident::{$response:ident, $result:ident};)*) => {$(
-        use messages::{$answers, $asks};
+    ($($operation:ident: $request_module:ident::{$request:ident, $topic:ident} => $response_module:ident::{$response:ident, $result:ident};)*) => {$(
+        use messages::{$response_module, $request_module};
 
-        impl StateApi for $asks::$request {
+        impl StateApi for $request_module::$request {
             const OPERATION: Operation = Operation::$operation;
 
-            fn asking(group: &str, asked: Vec<(Place, State)>) -> Self {
-                let entry = |partition, state| $asks::PartitionData { partition, ..Fields::of(&state) };
-                let topic = |(topic_id, partitions)| $asks::$topic { topic_id, partitions, ..Default::default() };
-                let topics = by_topic(asked, entry).map(topic).collect();
+            fn build_request(group: &str, requested: Vec<(TopicIdPartition, State)>) -> Self {
+                let entry = |partition, state| $request_module::PartitionData { partition, ..Fields::of(&state) };
+                let topic = |(topic_id, partitions)| $request_module::$topic { topic_id, partitions, ..Default::default() };
+                let topics = by_topic(requested, entry).map(topic).collect();
                 Self { group_id: Str::from(group), topics, ..Self::default() }
             }
 
@@ -64,36 +67,36 @@ macro_rules! state_apis {
                 &self.group_id
             }
 
-            fn asked(&self) -> Vec<(Place, Result<State, Refusal>)> {
-                let asked = self.topics.iter().flat_map(|topic| {
+            fn request_entries(&self) -> Vec<(TopicIdPartition, Result<State, StateError>)> {
+                let requested = self.topics.iter().flat_map(|topic| {
                     topic.partitions.iter().map(|entry| ((topic.topic_id, entry.partition), entry.state()))
                 });
-                asked.collect()
+                requested.collect()
             }
 
-            fn answering(answers: Vec<(Place, Answer)>) -> Self::Response {
-                let entry = |partition, answer: Answer| match answer {
-                    Ok(state) => $answers::PartitionResult { partition, ..Fields::of(&state) },
-                    Err(refusal) => $answers::PartitionResult {
+            fn build_response(entries: Vec<(TopicIdPartition, Response)>) -> Self::Response {
+                let entry = |partition, result: Response| match result {
+                    Ok(state) => $response_module::PartitionResult { partition, ..Fields::of(&state) },
+                    Err(error) => $response_module::PartitionResult {
                         partition,
-                        error_code: refusal.code().code(),
-                        error_message: Some(Str::from(refusal.to_string())),
+                        error_code: error.code().code(),
+                        error_message: Some(Str::from(error.to_string())),
                         ..Default::default()
                     },
                 };
-                let topic = |(topic_id, partitions)| $answers::$result { topic_id, partitions, ..Default::default() };
-                $answers::$response { results: by_topic(answers, entry).map(topic).collect(), ..Default::default() }
+                let topic = |(topic_id, partitions)| $response_module::$result { topic_id, partitions, ..Default::default() };
+                $response_module::$response { results: by_topic(entries, entry).map(topic).collect(), ..Default::default() }
             }
 
-            fn answered(response: &Self::Response) -> Vec<(Place, Answer)> {
-                let answer = |entry: &$answers::PartitionResult| match ErrorCode::from_wire(entry.error_code) {
+            fn response_entries(response: &Self::Response) -> Vec<(TopicIdPartition, Response)> {
+                let result = |entry: &$response_module::PartitionResult| match ErrorCode::from_wire(entry.error_code) {
                     ErrorCode::None => entry.state(),
-                    code => Err(Refusal::Code(code)),
+                    code => Err(StateError::Code(code)),
                 };
-                let answered = response.results.iter().flat_map(|topic| {
-                    topic.partitions.iter().map(|entry| ((topic.topic_id, entry.partition), answer(entry)))
+                let response_entries = response.results.iter().flat_map(|topic| {
+                    topic.partitions.iter().map(|entry| ((topic.topic_id, entry.partition), result(entry)))
                 });
-                answered.collect()
+                response_entries.collect()
             }
         }
     )*};
@@ -124,7 +127,7 @@ impl Fields for initialize_share_group_state_request::PartitionData {
         Self { state_epoch: progress.state_epoch, start_offset: progress.start_offset, ..Self::default() }
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         Ok(State::initial(self.state_epoch, self.start_offset))
     }
 }
@@ -134,7 +137,7 @@ impl Fields for read_share_group_state_request::PartitionData {
         Self { leader_epoch: state.leader_epoch, unknown_tags: state.tags(), ..Self::default() }
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         Ok(State::tagged(self.leader_epoch, Progress::default(), &self.unknown_tags))
     }
 }
@@ -150,7 +153,7 @@ impl Fields for read_share_group_state_response::PartitionResult {
         }
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         let Self { state_epoch, start_offset, .. } = *self;
         let batches = WireBatch::decode_all(&self.state_batches)?;
         let progress = Progress { state_epoch, start_offset, batches, ..Progress::default() };
@@ -171,7 +174,7 @@ impl Fields for write_share_group_state_request::PartitionData {
         }
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         let Self { state_epoch, start_offset, delivery_complete_count: complete_count, .. } = *self;
         let batches = WireBatch::decode_all(&self.state_batches)?;
         let progress = Progress { state_epoch, start_offset, complete_count, batches, delay: None };
@@ -190,7 +193,7 @@ impl Fields for read_share_group_state_summary_response::PartitionResult {
         }
     }
 
-    fn state(&self) -> Result<State, Refusal> {
+    fn state(&self) -> Result<State, StateError> {
         let Self { state_epoch, start_offset, delivery_complete_count: complete_count, .. } = *self;
         let progress = Progress { state_epoch, start_offset, complete_count, ..Progress::default() };
         Ok(State { leader_epoch: self.leader_epoch, sequence: None, progress })

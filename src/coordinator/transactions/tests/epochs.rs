@@ -4,7 +4,7 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture, ID, TIMEOUT_MS};
-use crate::transactions::{Answer, MarkerResult, Request, Status};
+use crate::transactions::{MarkerResult, Request, Response, Status};
 
 const LAST: i16 = i16::MAX - 1;
 
@@ -26,7 +26,7 @@ fn an_idempotent_producer_gets_a_fresh_producer_id() {
             ..InitProducerIdRequest::default()
         };
         match fixture.send(5, Request::InitProducerId(request)) {
-            Some(Answer::InitProducerId(given)) => {
+            Some(Response::InitProducerId(given)) => {
                 (given.error_code, given.producer_id, given.producer_epoch)
             }
             other => panic!("{other:?}"),
@@ -54,7 +54,7 @@ fn requests_for_a_producer_id_are_checked() {
     assert_eq!(send(two_phase.clone()), Err(ErrorCode::TransactionalIdAuthorizationFailed));
     assert!(send(of(900_000)).is_ok());
     let nameless = InitProducerIdRequest { producer_id: -1, producer_epoch: -1, ..Default::default() };
-    let Some(Answer::InitProducerId(response)) = fixture.send(5, Request::InitProducerId(nameless)) else {
+    let Some(Response::InitProducerId(response)) = fixture.send(5, Request::InitProducerId(nameless)) else {
         panic!("no answer")
     };
     assert_eq!(response.error_code, ErrorCode::InvalidRequest.code());

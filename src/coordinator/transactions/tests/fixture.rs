@@ -17,8 +17,8 @@ use klamm_record::{BatchHeader, assign_offsets};
 use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
 
 use crate::transactions::{
-    Answer, Asked, Effects, Marked, Marker, MarkerResult, Request, Shard, Surroundings, Transaction,
-    TransactionRecord, TransactionSettings, batches_of, replay,
+    ClientRequest, Effects, Marker, MarkerResponse, MarkerResult, Request, Response, Shard, StepContext,
+    Transaction, TransactionRecord, TransactionSettings, batches_of, replay,
 };
 use crate::{Client, Now, Token, TopicChanges};
 
@@ -49,7 +49,7 @@ pub(super) struct Fixture {
     /// Markers that are to be sent.
     pub(super) markers: Vec<Marker>,
     /// Requests that have to wait for producer ids.
-    pub(super) again: Vec<Asked>,
+    pub(super) again: Vec<ClientRequest>,
 }
 
 impl Fixture {
@@ -95,7 +95,7 @@ impl Fixture {
         }
         self.image = Arc::new(builder.finish(before.end_offset().next(), LeaderEpoch(1)));
         let changes = TopicChanges::between(&before, &self.image);
-        self.call(|shard, context| shard.follow(context, &changes));
+        self.call(|shard, context| shard.on_topic_changes(context, &changes));
     }
 
     pub(super) fn delete_topic(&mut self, name: &str) {
@@ -106,10 +106,10 @@ impl Fixture {
     /// Calls the shard, appends its records and collects its markers.
     pub(super) fn call(
         &mut self,
-        act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects,
-    ) -> Vec<(Token, Answer)> {
+        act: impl FnOnce(&mut Shard, StepContext<'_>) -> Effects,
+    ) -> Vec<(Token, Response)> {
         let pool = &mut self.pool;
-        let context = Surroundings {
+        let context = StepContext {
             now: self.now,
             image: &self.image,
             settings: &self.settings,
@@ -120,9 +120,9 @@ impl Fixture {
         self.written = effects.records.len();
         self.append(&effects.records);
         self.markers.extend(effects.markers);
-        self.again.extend(effects.again);
+        self.again.extend(effects.deferred);
         self.compare();
-        effects.answers
+        effects.responses
     }
 
     /// Appends a modified state to the log and reloads the shard.
@@ -180,10 +180,10 @@ impl Fixture {
         self.call(Shard::loaded);
     }
 
-    pub(super) fn send(&mut self, version: i16, request: Request) -> Option<Answer> {
-        let asked = Asked { token: Token(1), client: Client::default(), version, request };
-        let answers = self.call(|shard, context| shard.handle(context, asked));
-        answers.into_iter().next().map(|(_, response)| response)
+    pub(super) fn send(&mut self, version: i16, request: Request) -> Option<Response> {
+        let requested = ClientRequest { token: Token(1), client: Client::default(), version, request };
+        let responses = self.call(|shard, context| shard.handle(context, requested));
+        responses.into_iter().next().map(|(_, response)| response)
     }
 
     pub(super) fn known(&self) -> &Transaction {
@@ -199,7 +199,7 @@ impl Fixture {
     }
 
     /// InitProducerId of a new producer; `None` if it was deferred.
-    pub(super) fn send_init(&mut self) -> Option<Answer> {
+    pub(super) fn send_init(&mut self) -> Option<Response> {
         let request = InitProducerIdRequest {
             transactional_id: Some(ID.into()),
             transaction_timeout_ms: TIMEOUT_MS,
@@ -231,7 +231,7 @@ impl Fixture {
             producer_epoch,
             ..request
         };
-        let Some(Answer::InitProducerId(response)) = self.send(version, Request::InitProducerId(request))
+        let Some(Response::InitProducerId(response)) = self.send(version, Request::InitProducerId(request))
         else {
             panic!("no answer")
         };
@@ -275,7 +275,7 @@ impl Fixture {
         };
         let unauthorized = vec![Str::from("secret")];
         let request = Request::AddPartitions { transaction, unauthorized };
-        let Some(Answer::AddPartitions(result)) = self.send(version, request) else { panic!("no answer") };
+        let Some(Response::AddPartitions(result)) = self.send(version, request) else { panic!("no answer") };
         let partitions = result.topic_results.iter().flat_map(|topic| &topic.results_by_partition);
         partitions.map(|result| ErrorCode::from_wire(result.partition_error_code)).collect()
     }
@@ -294,7 +294,7 @@ impl Fixture {
             committed,
             ..EndTxnRequest::default()
         };
-        let Some(Answer::EndTxn(response)) = self.send(version, Request::EndTxn(request)) else {
+        let Some(Response::EndTxn(response)) = self.send(version, Request::EndTxn(request)) else {
             panic!("no answer")
         };
         code(response.error_code).map_or(Ok((response.producer_id, response.producer_epoch)), Err)
@@ -302,15 +302,15 @@ impl Fixture {
 
     /// Reports this result for all pending markers.
     pub(super) fn mark(&mut self, result: MarkerResult) {
-        let results: Vec<Marked> = std::mem::take(&mut self.markers)
+        let results: Vec<MarkerResponse> = std::mem::take(&mut self.markers)
             .into_iter()
-            .map(|marker| Marked {
+            .map(|marker| MarkerResponse {
                 id: marker.id,
                 transactional_id: marker.transactional_id,
                 results: marker.partitions.into_iter().map(|partition| (partition, result)).collect(),
             })
             .collect();
-        self.call(|shard, context| shard.marked(context, &results));
+        self.call(|shard, context| shard.on_marker_responses(context, &results));
     }
 
     /// A complete v2 transaction.

@@ -5,7 +5,7 @@ use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V2, Fixture, ID, TIMEOUT_MS};
-use crate::transactions::{Answer, MarkerResult, Request, Shard, Status};
+use crate::transactions::{MarkerResult, Request, Response, Shard, Status};
 
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
@@ -103,7 +103,9 @@ fn transactions_are_described() {
     let producer = fixture.init(None).unwrap();
     fixture.add(BY_BROKER, producer, &[("b", 1), ("a", 0), ("b", 0)]);
     let request = Request::DescribeTransactions(vec![ID.into(), "who".into(), "".into()]);
-    let Some(Answer::DescribeTransactions(described)) = fixture.send(0, request) else { panic!("no answer") };
+    let Some(Response::DescribeTransactions(described)) = fixture.send(0, request) else {
+        panic!("no answer")
+    };
     let known = &described[0];
     assert_eq!((&*known.transaction_state, known.transaction_timeout_ms), ("Ongoing", TIMEOUT_MS));
     assert_eq!((known.producer_id, known.producer_epoch), producer);
@@ -126,7 +128,7 @@ fn transactions_are_listed_by_filters() {
     let mut list = |request: ListTransactionsRequest| match fixture
         .send(2, Request::ListTransactions(request))
     {
-        Some(Answer::ListTransactions(listed)) => {
+        Some(Response::ListTransactions(listed)) => {
             let mut ids: Vec<String> =
                 listed.transaction_states.iter().map(|state| state.transactional_id.to_string()).collect();
             ids.sort();

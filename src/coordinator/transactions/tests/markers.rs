@@ -3,7 +3,7 @@
 use klamm_protocol::ErrorCode;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture};
-use crate::transactions::{Marked, MarkerResult, Status, append_error};
+use crate::transactions::{MarkerResponse, MarkerResult, Status, append_error};
 
 #[test]
 fn a_transaction_completes_when_every_partition_has_its_marker() {
@@ -19,9 +19,10 @@ fn a_transaction_completes_when_every_partition_has_its_marker() {
         marker.partitions.iter().zip([Status::PrepareCommit, Status::PrepareCommit, Status::CompleteCommit])
     {
         let results = vec![(partition.clone(), MarkerResult::Written)];
-        let marked = Marked { id: marker.id, transactional_id: marker.transactional_id.clone(), results };
+        let marked =
+            MarkerResponse { id: marker.id, transactional_id: marker.transactional_id.clone(), results };
         for _ in 0..2 {
-            fixture.call(|shard, context| shard.marked(context, std::slice::from_ref(&marked)));
+            fixture.call(|shard, context| shard.on_marker_responses(context, std::slice::from_ref(&marked)));
         }
         assert_eq!(fixture.known().status, status);
     }
@@ -42,7 +43,7 @@ fn markers_are_retried_until_written_or_the_partition_is_deleted() {
     }
     fixture.delete_topic("b");
     assert_eq!(fixture.known().status, Status::PrepareAbort);
-    fixture.mark(MarkerResult::Over);
+    fixture.mark(MarkerResult::Obsolete);
     assert_eq!(fixture.known().status, Status::CompleteAbort);
     assert_eq!(fixture.shard.next_deadline_ms(), None);
 }
@@ -65,7 +66,7 @@ fn the_leaders_error_code_determines_the_marker_result() {
         assert_eq!(MarkerResult::of(code), MarkerResult::Retry, "{code:?}");
     }
     for code in [InvalidProducerEpoch, TransactionCoordinatorFenced] {
-        assert_eq!(MarkerResult::of(code), MarkerResult::Over, "{code:?}");
+        assert_eq!(MarkerResult::of(code), MarkerResult::Obsolete, "{code:?}");
     }
 }
 
@@ -79,9 +80,9 @@ fn kafka_9777_a_late_result_does_not_count_for_the_next_transaction() {
         fixture.end(END_TXN_V1, producer, true).unwrap();
         let marker = fixture.markers[0].clone();
         let results = vec![(("a".into(), 0), MarkerResult::Written)];
-        let marked = Marked { id: marker.id, transactional_id: marker.transactional_id, results };
+        let marked = MarkerResponse { id: marker.id, transactional_id: marker.transactional_id, results };
         if let Some(late) = late.replace(marked) {
-            fixture.call(|shard, context| shard.marked(context, &[late]));
+            fixture.call(|shard, context| shard.on_marker_responses(context, &[late]));
             assert_eq!(fixture.known().status, Status::PrepareCommit);
         }
         fixture.mark(MarkerResult::Written);

@@ -8,7 +8,7 @@ use klamm_protocol::messages::add_partitions_to_txn_request::{
 use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResult;
 
 use super::fixture::{BY_BROKER, BY_CLIENT, END_TXN_V1, END_TXN_V2, Fixture, ID};
-use crate::transactions::{Answer, MarkerResult, Request, Status, join_results, split_request};
+use crate::transactions::{MarkerResult, Request, Response, Status, join_results, split_request};
 
 #[test]
 fn partitions_are_added_all_or_none() {
@@ -76,7 +76,7 @@ fn add_offsets_adds_the_offsets_partition() {
             ..AddOffsetsToTxnRequest::default()
         };
         match fixture.send(version, Request::AddOffsets { request, partition: 2 }) {
-            Some(Answer::AddOffsets(response)) => ErrorCode::from_wire(response.error_code),
+            Some(Response::AddOffsets(response)) => ErrorCode::from_wire(response.error_code),
             other => panic!("{other:?}"),
         }
     };

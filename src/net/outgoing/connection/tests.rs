@@ -3,18 +3,18 @@
 use klamm_protocol::messages::api_versions_response::ApiVersion;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
-use klamm_test_support::mock_broker::{self, Asked, Reply};
+use klamm_test_support::mock_broker::{self, MockRequest, MockResponse};
 use klamm_types::ManualClock;
 use tokio::io::AsyncWriteExt as _;
 
 use super::*;
 
 /// The mock broker implements `Dial` of this crate as a dependency, which is another trait than the one under test.
-struct Fake(mock_broker::Fake);
+struct Fake(mock_broker::MockBroker);
 
 impl Fake {
-    fn dialled(script: impl Fn(Asked) -> Reply + Send + Sync + 'static) -> Arc<dyn Dial> {
-        Arc::new(Self(mock_broker::Fake::new(script)))
+    fn dialer(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static) -> Arc<dyn Dial> {
+        Arc::new(Self(mock_broker::MockBroker::new(script)))
     }
 }
 
@@ -29,27 +29,27 @@ async fn connect(dial: &Arc<dyn Dial>, options: ConnectionOptions) -> Result<Con
     Connection::connect_until(&Target::Dial(dial.as_ref()), &options, deadline).await
 }
 
-fn metadata(asked: &Asked) -> Reply {
+fn metadata(asked: &MockRequest) -> MockResponse {
     asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() })
 }
 
-fn usual(asked: &Asked) -> Reply {
+fn usual(asked: &MockRequest) -> MockResponse {
     match asked.key() {
-        ApiKey::ApiVersions => asked.answer_api_versions(),
+        ApiKey::ApiVersions => asked.respond_api_versions(),
         _ => metadata(asked),
     }
 }
 
-fn raw(frame: &'static [u8]) -> impl Fn(Asked) -> Reply {
+fn raw(frame: &'static [u8]) -> impl Fn(MockRequest) -> MockResponse {
     move |asked| match asked.key() {
-        ApiKey::ApiVersions => asked.answer_api_versions(),
-        _ => Reply::Bytes(Bytes::from_static(frame)),
+        ApiKey::ApiVersions => asked.respond_api_versions(),
+        _ => MockResponse::Bytes(Bytes::from_static(frame)),
     }
 }
 
 #[tokio::test]
 async fn pipelined_requests_get_their_own_answers() {
-    let connection = connect(&Fake::dialled(|a| usual(&a)), ConnectionOptions::default()).await.unwrap();
+    let connection = connect(&Fake::dialer(|a| usual(&a)), ConnectionOptions::default()).await.unwrap();
     let timeout = Duration::from_secs(10);
     let pending: Vec<_> = (0..=12)
         .map(|version| connection.start(&MetadataRequest::default(), version, timeout).unwrap())
@@ -64,7 +64,7 @@ async fn pipelined_requests_get_their_own_answers() {
 #[tokio::test]
 async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
     let nobody = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let silent = mock_broker::listen_tcp(|_| Reply::Nothing).await;
+    let silent = mock_broker::listen_tcp(|_| MockResponse::Nothing).await;
     let well = mock_broker::listen_tcp(|asked| usual(&asked)).await;
     let ways = vec![Way::Tcp(nobody), Way::Tcp(silent), Way::Tcp(well)];
     let (peer, options): (Arc<str>, _) = ("name:9092".into(), ConnectionOptions::default());
@@ -78,15 +78,15 @@ async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
 
 #[tokio::test]
 async fn an_older_broker_is_asked_again_in_a_version_it_knows() {
-    let dial = Fake::dialled(|asked| match (asked.key(), asked.header.api_version) {
-        (ApiKey::ApiVersions, 0..=2) => asked.answer_api_versions(),
+    let dial = Fake::dialer(|asked| match (asked.key(), asked.header.api_version) {
+        (ApiKey::ApiVersions, 0..=2) => asked.respond_api_versions(),
         (ApiKey::ApiVersions, _) => {
             let known = ApiVersion { api_key: 18, max_version: 2, ..Default::default() };
             let response =
                 ApiVersionsResponse { error_code: 35, api_keys: vec![known], ..Default::default() };
             let id = asked.header.correlation_id;
             let pieces = frame::encode_response(id, ApiKey::ApiVersions, 0, &response).unwrap();
-            Reply::Bytes(frame::join(&pieces).unwrap())
+            MockResponse::Bytes(frame::join(&pieces).unwrap())
         }
         _ => metadata(&asked),
     });
@@ -97,7 +97,7 @@ async fn an_older_broker_is_asked_again_in_a_version_it_knows() {
 #[tokio::test]
 async fn cve_2022_34917_an_announced_size_is_refused_or_waited_for_but_never_allocated() {
     for frame in [&b"\x7f\xff\xff\xff"[..], b"\xff\xff\xff\xff", b"\0\0\0\0", b"\0\0\0\x03abc"] {
-        let connection = connect(&Fake::dialled(raw(frame)), ConnectionOptions::default()).await.unwrap();
+        let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
         let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
         assert!(matches!(error, ConnectionError::FrameSize { .. }), "{frame:?}: {error}");
     }
@@ -114,7 +114,7 @@ async fn cve_2022_34917_an_announced_size_is_refused_or_waited_for_but_never_all
 #[tokio::test]
 async fn an_answer_to_another_request_breaks_the_connection() {
     let frame = b"\0\0\0\x06\0\0\x12\x34xx";
-    let connection = connect(&Fake::dialled(raw(frame)), ConnectionOptions::default()).await.unwrap();
+    let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
     let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
     assert!(matches!(error, ConnectionError::OutOfOrder { got: 0x1234, expected: 1, .. }), "{error}");
     assert!(connection.broken().is_some());
@@ -124,16 +124,16 @@ async fn an_answer_to_another_request_breaks_the_connection() {
 #[tokio::test]
 async fn an_answer_that_is_none_is_named() {
     let frame = b"\0\0\0\x06\0\0\0\x01\xff\xff";
-    let connection = connect(&Fake::dialled(raw(frame)), ConnectionOptions::default()).await.unwrap();
+    let connection = connect(&Fake::dialer(raw(frame)), ConnectionOptions::default()).await.unwrap();
     let error = connection.call(&MetadataRequest::default()).await.unwrap_err();
     assert!(matches!(error, ConnectionError::Decode { api: ApiKey::Metadata, .. }), "{error}");
 }
 
 #[tokio::test]
 async fn a_silent_broker_costs_a_timeout_and_the_connection() {
-    let dial = Fake::dialled(|asked| match asked.key() {
-        ApiKey::ApiVersions => asked.answer_api_versions(),
-        _ => Reply::Nothing,
+    let dial = Fake::dialer(|asked| match asked.key() {
+        ApiKey::ApiVersions => asked.respond_api_versions(),
+        _ => MockResponse::Nothing,
     });
     let clock = ManualClock::new(0);
     let options = ConnectionOptions { clock: Arc::<ManualClock>::clone(&clock), ..Default::default() };

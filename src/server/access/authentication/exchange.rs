@@ -1,23 +1,23 @@
 //! The server side of a SASL exchange, for every mechanism: client tokens in, challenges out, and finally a principal.
 
-use klamm_config::NODES;
+use klamm_config::NODE_USER;
 use klamm_metadata::Image;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 use klamm_security::oauthbearer::{Bearer, INVALID_TOKEN};
 use klamm_security::scram::{self, ClientFirst, Credential, Hash};
-use klamm_security::{Mechanism, Principal, Refused, Secret, jwt, plain};
+use klamm_security::{AuthenticationError, Mechanism, Principal, Secret, jwt, plain};
 use klamm_types::random;
 
 use super::rules::{Check, MechanismRules};
 use super::shown;
-use super::tokens::TokenLogins;
+use super::tokens::DelegationTokenCache;
 
 /// What credentials are verified against.
-pub(crate) struct World<'a> {
+pub(crate) struct ExchangeContext<'a> {
     pub image: &'a Image,
     /// The nodes' own SCRAM credential, which takes precedence over the image.
     pub nodes: Option<&'a (Hash, Credential)>,
-    pub tokens: &'a TokenLogins,
+    pub tokens: &'a DelegationTokenCache,
     pub now_ms: i64,
 }
 
@@ -26,15 +26,15 @@ pub(crate) enum Exchange {
     Plain,
     Scram(Hash),
     /// The server-first message has been sent.
-    ScramAsked {
+    ScramChallenged {
         /// For log messages.
         user: String,
-        subject: Result<Subject, Refused>,
+        subject: Result<Subject, AuthenticationError>,
         server: Box<scram::Server>,
     },
     Bearer,
     /// The token was rejected, and the client must acknowledge the error.
-    BearerRefused(Refused),
+    BearerRefused(AuthenticationError),
 }
 
 /// The identity behind a SCRAM exchange.
@@ -47,8 +47,8 @@ pub(crate) struct Subject {
 /// The result of processing a client token.
 pub(crate) enum Step {
     /// A challenge for the client.
-    Asked(Vec<u8>, Exchange),
-    Proved {
+    Challenge(Vec<u8>, Exchange),
+    Authenticated {
         /// The server's final message.
         last: Vec<u8>,
         principal: Principal,
@@ -59,11 +59,11 @@ pub(crate) enum Step {
 
 impl Step {
     /// Fails if re-authentication would change the principal.
-    pub(crate) fn by(self, before: Option<&Principal>) -> Result<Self, Refused> {
+    pub(crate) fn by(self, before: Option<&Principal>) -> Result<Self, AuthenticationError> {
         match (&self, before) {
-            (Self::Proved { principal, .. }, Some(before)) if !principal.is_same_as(before) => {
+            (Self::Authenticated { principal, .. }, Some(before)) if !principal.is_same_as(before) => {
                 let principal = shown(&principal.to_string());
-                Err(Refused::new(format!(
+                Err(AuthenticationError::new(format!(
                     "re-authentication cannot change the principal from {before} to {principal}"
                 )))
             }
@@ -95,11 +95,11 @@ impl Exchange {
         self,
         token: &[u8],
         rules: &MechanismRules,
-        world: &World<'_>,
-    ) -> Result<Step, Refused> {
+        context: &ExchangeContext<'_>,
+    ) -> Result<Step, AuthenticationError> {
         match self {
             Self::Plain => {
-                let login = plain::Login::read(token)?;
+                let login = plain::Credentials::read(token)?;
                 check_password(&login, &rules.check)?;
                 Ok(proved(Vec::new(), Principal::user(&login.user), None))
             }
@@ -107,15 +107,18 @@ impl Exchange {
                 let first = ClientFirst::read(token)?;
                 let user = first.user.clone();
                 let (credential, subject) = if first.by_token {
-                    world.tokens.find(hash, &user, world)
+                    context.tokens.find(hash, &user, context)
                 } else {
-                    find_user(hash, &user, world)
+                    find_user(hash, &user, context)
                 };
                 let (server, question) =
-                    scram::Server::ask(hash, first, credential, subject.is_ok(), &random::nonce());
-                Ok(Step::Asked(question, Self::ScramAsked { user, subject, server: Box::new(server) }))
+                    scram::Server::challenge(hash, first, credential, subject.is_ok(), &random::nonce());
+                Ok(Step::Challenge(
+                    question,
+                    Self::ScramChallenged { user, subject, server: Box::new(server) },
+                ))
             }
-            Self::ScramAsked { user, subject, server } => {
+            Self::ScramChallenged { user, subject, server } => {
                 let checked = server.check(token);
                 let subject = subject.map_err(|refused| about(&user, &refused))?;
                 let signature = checked.map_err(|refused| about(&user, &refused))?;
@@ -123,11 +126,11 @@ impl Exchange {
             }
             Self::Bearer => {
                 let bearer = Bearer::read(token)?;
-                match accept(&bearer, &rules.check, world.now_ms) {
+                match accept(&bearer, &rules.check, context.now_ms) {
                     Ok(accepted) => {
                         Ok(proved(Vec::new(), Principal::user(&accepted.subject), Some(accepted.expires_ms)))
                     }
-                    Err(refused) => Ok(Step::Asked(INVALID_TOKEN.to_vec(), Self::BearerRefused(refused))),
+                    Err(refused) => Ok(Step::Challenge(INVALID_TOKEN.to_vec(), Self::BearerRefused(refused))),
                 }
             }
             Self::BearerRefused(refused) => Err(refused),
@@ -136,41 +139,45 @@ impl Exchange {
 }
 
 fn proved(last: Vec<u8>, principal: Principal, expires_ms: Option<i64>) -> Step {
-    Step::Proved { last, principal, expires_ms }
+    Step::Authenticated { last, principal, expires_ms }
 }
 
-fn about(user: &str, refused: &Refused) -> Refused {
-    Refused::new(format!("{:?}: {refused}", shown(user)))
+fn about(user: &str, refused: &AuthenticationError) -> AuthenticationError {
+    AuthenticationError::new(format!("{:?}: {refused}", shown(user)))
 }
 
 /// An unknown user is compared against a dummy password, so that timing does not reveal who exists.
-fn check_password(login: &plain::Login, check: &Check) -> Result<(), Refused> {
+fn check_password(login: &plain::Credentials, check: &Check) -> Result<(), AuthenticationError> {
     let Check::Passwords(passwords) = check else {
-        return Err(Refused::new("no passwords are configured for PLAIN"));
+        return Err(AuthenticationError::new("no passwords are configured for PLAIN"));
     };
     let nobodys = Secret::default();
     let known = passwords.get(&login.user);
     let is_right = known.unwrap_or(&nobodys).is(login.password.reveal());
     match (known.is_some(), is_right) {
         (true, true) => Ok(()),
-        (true, false) => Err(about(&login.user, &Refused::new("wrong password"))),
-        (false, _) => Err(about(&login.user, &Refused::new("unknown user"))),
+        (true, false) => Err(about(&login.user, &AuthenticationError::new("wrong password"))),
+        (false, _) => Err(about(&login.user, &AuthenticationError::new("unknown user"))),
     }
 }
 
 /// The credential for the challenge, and the user if it exists. An unknown user gets a fake credential at the same
 /// cost.
-fn find_user(hash: Hash, user: &str, world: &World<'_>) -> (Credential, Result<Subject, Refused>) {
+fn find_user(
+    hash: Hash,
+    user: &str,
+    context: &ExchangeContext<'_>,
+) -> (Credential, Result<Subject, AuthenticationError>) {
     let found = || Ok(Subject { principal: Principal::user(user), expires_ms: None });
-    if let Some((_, known)) = world.nodes.filter(|(of, _)| *of == hash && user == NODES) {
+    if let Some((_, known)) = context.nodes.filter(|(of, _)| *of == hash && user == NODE_USER) {
         return (known.clone(), found());
     }
-    let image = world.image;
-    let neighbour = image.scram_neighbour(hash.id(), user).map(of_record);
-    let nobodys = Credential::of_nobody(hash, user, neighbour.as_ref());
+    let image = context.image;
+    let neighbour = image.scram_neighbor(hash.id(), user).map(of_record);
+    let nobodys = Credential::mock(hash, user, neighbour.as_ref());
     match image.scram_credential(hash.id(), user) {
         Some(known) => (of_record(known), found()),
-        None => (nobodys, Err(Refused::new("unknown user"))),
+        None => (nobodys, Err(AuthenticationError::new("unknown user"))),
     }
 }
 
@@ -183,15 +190,17 @@ fn of_record(record: &UserScramCredentialRecord) -> Credential {
     }
 }
 
-fn accept(bearer: &Bearer, check: &Check, now_ms: i64) -> Result<jwt::Accepted, Refused> {
+fn accept(bearer: &Bearer, check: &Check, now_ms: i64) -> Result<jwt::Accepted, AuthenticationError> {
     let accepted = match check {
         Check::Tokens(keys, rules) => keys.check(&bearer.token, rules, now_ms),
         Check::UnsecuredTokens(rules) => jwt::check_unsecured(&bearer.token, rules, now_ms),
-        Check::Passwords(_) | Check::Users => Err(Refused::new("no keys are configured for OAUTHBEARER")),
+        Check::Passwords(_) | Check::Users => {
+            Err(AuthenticationError::new("no keys are configured for OAUTHBEARER"))
+        }
     }?;
     if !bearer.authzid.is_empty() && bearer.authzid != accepted.subject {
         let (user, wanted) = (shown(&accepted.subject), shown(&bearer.authzid));
-        return Err(Refused::new(format!(
+        return Err(AuthenticationError::new(format!(
             "authorization id {wanted:?} differs from the token's subject {user:?}"
         )));
     }

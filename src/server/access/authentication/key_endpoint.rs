@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use klamm_config::{KeyRefresh, TlsSettings};
+use klamm_config::{JwksRefresh, TlsSettings};
 use klamm_net::http::Url;
 use klamm_net::tls::TlsClient;
 use klamm_security::jaas::Entry;
 use klamm_security::jwks::Jwks;
-use klamm_security::{Refused, Secret, jwt};
+use klamm_security::{AuthenticationError, Secret, jwt};
 use klamm_types::Clock;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -30,7 +30,7 @@ const REFRESH_MIN: Duration = Duration::from_secs(1);
 pub(crate) struct KeyEndpoint {
     url: Url,
     tls: Option<Arc<TlsClient>>,
-    refresh: KeyRefresh,
+    refresh: JwksRefresh,
     known: ArcSwapOption<Jwks>,
     /// A token has named an unknown key.
     is_missing: Notify,
@@ -40,7 +40,11 @@ pub(crate) struct KeyEndpoint {
 
 impl KeyEndpoint {
     /// The login module's `ssl.*` options configure TLS to the provider.
-    pub(super) fn new(url: Url, refresh: KeyRefresh, module: Option<&Entry>) -> Result<Arc<Self>, KeysError> {
+    pub(super) fn new(
+        url: Url,
+        refresh: JwksRefresh,
+        module: Option<&Entry>,
+    ) -> Result<Arc<Self>, KeysError> {
         let tls = url.has_tls.then(|| {
             let option = |name: &str| Some(module?.option(name)?.reveal().to_owned());
             let settings =
@@ -67,9 +71,12 @@ impl KeyEndpoint {
         token: &Secret,
         rules: &jwt::Rules,
         now_ms: i64,
-    ) -> Result<jwt::Accepted, Refused> {
+    ) -> Result<jwt::Accepted, AuthenticationError> {
         let Some(keys) = self.known.load_full() else {
-            return Err(Refused::new(format!("the JWKS has not been fetched from {} yet", self.url)));
+            return Err(AuthenticationError::new(format!(
+                "the JWKS has not been fetched from {} yet",
+                self.url
+            )));
         };
         if jwt::key_id(token).is_some_and(|id| !keys.has(&id)) {
             self.is_missing.notify_one();
@@ -94,7 +101,7 @@ impl KeyEndpoint {
                 self.known.store(Some(Arc::new(keys)));
             }
             Err(why) => {
-                let KeyRefresh { retry_min, retry_max, .. } = self.refresh;
+                let JwksRefresh { retry_min, retry_max, .. } = self.refresh;
                 if retry.is_none() {
                     let keys = if self.known.load().is_some() {
                         "keeping the previous keys"

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use klamm_config::KeyRefresh;
+use klamm_config::JwksRefresh;
 use klamm_security::jaas::Entry;
 use klamm_security::jwks::Jwks;
-use klamm_security::{Refused, Secret, jwt};
+use klamm_security::{AuthenticationError, Secret, jwt};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tracing::{info, warn};
@@ -25,7 +25,7 @@ pub enum KeysError {
     #[error("cannot read {}: {error}", .path.display())]
     Unreadable { path: PathBuf, error: io::Error },
     #[error("{} is not a valid JWKS: {why}", .path.display())]
-    NoKeys { path: PathBuf, why: Refused },
+    NoKeys { path: PathBuf, why: AuthenticationError },
 }
 
 pub(crate) enum Keys {
@@ -47,7 +47,7 @@ struct Known {
 
 impl Keys {
     /// `module` is the OAUTHBEARER login module, which may have TLS options.
-    pub(super) fn open(url: &str, refresh: KeyRefresh, module: Option<&Entry>) -> Result<Self, KeysError> {
+    pub(super) fn open(url: &str, refresh: JwksRefresh, module: Option<&Entry>) -> Result<Self, KeysError> {
         if let Some(path) = url.strip_prefix("file://").filter(|path| path.starts_with('/')) {
             let path = PathBuf::from(path);
             let known = Mutex::new(read(&path)?);
@@ -62,7 +62,7 @@ impl Keys {
         token: &Secret,
         rules: &jwt::Rules,
         now_ms: i64,
-    ) -> Result<jwt::Accepted, Refused> {
+    ) -> Result<jwt::Accepted, AuthenticationError> {
         match self {
             Self::File(file) => file.check(token, rules, now_ms),
             Self::Endpoint(endpoint) => endpoint.check(token, rules, now_ms),
@@ -72,7 +72,12 @@ impl Keys {
 
 impl KeyFile {
     /// If validation fails and the file has changed, reloads it and tries again.
-    fn check(&self, token: &Secret, rules: &jwt::Rules, now_ms: i64) -> Result<jwt::Accepted, Refused> {
+    fn check(
+        &self,
+        token: &Secret,
+        rules: &jwt::Rules,
+        now_ms: i64,
+    ) -> Result<jwt::Accepted, AuthenticationError> {
         let known = self.known.lock().clone();
         match jwt::check_signed(token, &known.keys, rules, now_ms) {
             Err(_) if modified(&self.path) != known.modified => {}

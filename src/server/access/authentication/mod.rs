@@ -15,25 +15,25 @@ use klamm_types::Clock;
 use tokio::task::JoinSet;
 
 pub(crate) use self::calls::login as login_to;
-pub use self::rules::{LoginError, Rules};
-use self::tokens::TokenLogins;
+pub use self::rules::{SaslConfig, SaslConfigError};
+use self::tokens::DelegationTokenCache;
 
 /// What all SASL exchanges of a node share.
-pub struct Logins {
-    pub(crate) rules: Rules,
-    pub(crate) tokens: TokenLogins,
+pub struct Authenticator {
+    pub(crate) rules: SaslConfig,
+    pub(crate) tokens: DelegationTokenCache,
     pub(crate) controller: Controller,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
-impl Logins {
-    pub fn new(rules: Rules, controller: Controller, clock: Arc<dyn Clock>) -> Arc<Self> {
-        let tokens = TokenLogins::new(controller.token_key());
+impl Authenticator {
+    pub fn new(rules: SaslConfig, controller: Controller, clock: Arc<dyn Clock>) -> Arc<Self> {
+        let tokens = DelegationTokenCache::new(controller.token_key());
         Arc::new(Self { rules, tokens, controller, clock })
     }
 
     /// Refreshes the keys from JWKS endpoints for as long as it is polled.
-    pub async fn keep_keys(self: Arc<Self>) {
+    pub async fn refresh_keys(self: Arc<Self>) {
         let mut keepers = JoinSet::new();
         for endpoint in self.rules.key_endpoints() {
             keepers.spawn(Arc::clone(endpoint).keep(Arc::clone(&self.clock)));

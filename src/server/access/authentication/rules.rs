@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_config::{BrokerConfig, ListenerSasl, NODES, SaslMechanism};
+use klamm_config::{BrokerConfig, ListenerSasl, NODE_USER, SaslMechanism};
 use klamm_net::outgoing::Login;
-use klamm_security::client::Proof;
+use klamm_security::client::ClientCredentials;
 use klamm_security::jaas::{self, Entry, JaasError, Module};
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
 use klamm_security::{Mechanism, Secret, jwt};
@@ -28,13 +28,13 @@ const UNSECURED_TOKENS: &str = "OAuthBearerUnsecuredValidatorCallbackHandler";
 /// A listener's SASL configuration is unusable.
 #[derive(Debug, Error)]
 #[error("listener {listener}: {why}")]
-pub struct LoginError {
+pub struct SaslConfigError {
     pub listener: String,
-    pub why: Why,
+    pub why: SaslConfigProblem,
 }
 
 #[derive(Debug, Error)]
-pub enum Why {
+pub enum SaslConfigProblem {
     #[error(
         "klamm does not support GSSAPI (Kerberos), and no other mechanism is enabled: set \
         sasl.enabled.mechanisms=SCRAM-SHA-512, and add users with 'klamm users add'"
@@ -82,9 +82,9 @@ pub enum Why {
 }
 
 /// The SASL configuration of a node.
-pub struct Rules {
+pub struct SaslConfig {
     listeners: Vec<Arc<ListenerRules>>,
-    /// The credential of the [`NODES`] user. Every node derives it from its own configuration, so that no change to the
+    /// The credential of the [`NODE_USER`] user. Every node derives it from its own configuration, so that no change to the
     /// cluster's users can lock nodes out.
     pub(crate) nodes: Option<(Hash, Credential)>,
     /// `sasl.server.max.receive.size`
@@ -117,11 +117,11 @@ pub(crate) enum Check {
     UnsecuredTokens(jwt::Rules),
 }
 
-impl Rules {
-    pub fn read(config: &BrokerConfig) -> Result<Self, LoginError> {
+impl SaslConfig {
+    pub fn read(config: &BrokerConfig) -> Result<Self, SaslConfigError> {
         let listeners = config.sasl.iter().map(|(name, sasl)| {
             let rules = ListenerRules::read(name, sasl);
-            rules.map(Arc::new).map_err(|why| LoginError { listener: name.clone(), why })
+            rules.map(Arc::new).map_err(|why| SaslConfigError { listener: name.clone(), why })
         });
         Ok(Self {
             listeners: listeners.collect::<Result<_, _>>()?,
@@ -154,18 +154,18 @@ impl Rules {
 }
 
 impl ListenerRules {
-    fn read(name: &str, sasl: &ListenerSasl) -> Result<Self, Why> {
+    fn read(name: &str, sasl: &ListenerSasl) -> Result<Self, SaslConfigProblem> {
         let mut mechanisms = Vec::new();
         for settings in &sasl.mechanisms {
             if settings.name.eq_ignore_ascii_case(KERBEROS) {
                 continue;
             }
             let mechanism = Mechanism::from_name(&settings.name)
-                .ok_or_else(|| Why::UnknownMechanism(settings.name.clone()))?;
+                .ok_or_else(|| SaslConfigProblem::UnknownMechanism(settings.name.clone()))?;
             mechanisms.push(Arc::new(MechanismRules::read(name, mechanism, settings)?));
         }
         if mechanisms.is_empty() {
-            return Err(Why::KerberosAlone);
+            return Err(SaslConfigProblem::KerberosAlone);
         }
         if mechanisms.len() < sasl.mechanisms.len() {
             warn!(
@@ -187,7 +187,11 @@ impl ListenerRules {
 }
 
 impl MechanismRules {
-    fn read(listener: &str, mechanism: Mechanism, settings: &SaslMechanism) -> Result<Self, Why> {
+    fn read(
+        listener: &str,
+        mechanism: Mechanism,
+        settings: &SaslMechanism,
+    ) -> Result<Self, SaslConfigProblem> {
         let key = |name: &str| own_key(listener, settings, name);
         let jaas = jaas_of(listener, settings)?;
         let foreign = jaas.iter().find_map(|entry| match &entry.module {
@@ -207,7 +211,7 @@ impl MechanismRules {
             Some((key("sasl.server.callback.handler.class"), class))
         });
         if let Some((key, class)) = foreign {
-            return Err(Why::JavaClass { key, class });
+            return Err(SaslConfigProblem::JavaClass { key, class });
         }
         let check = match mechanism {
             Mechanism::Plain => {
@@ -217,7 +221,7 @@ impl MechanismRules {
                     .map(|(user, password)| (user.to_owned(), password.clone()))
                     .collect();
                 if passwords.is_empty() {
-                    return Err(Why::NoPasswords { key: key("sasl.jaas.config") });
+                    return Err(SaslConfigProblem::NoPasswords { key: key("sasl.jaas.config") });
                 }
                 Check::Passwords(passwords)
             }
@@ -239,7 +243,9 @@ impl MechanismRules {
 fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
     let listener = config.replication.inter_broker_listener.as_deref()?;
     match &*calls::login(config, listener).ok()?? {
-        Login::By(Proof::Scram { hash, user, password, by_token: false }) if user == NODES => {
+        Login::By(ClientCredentials::Scram { hash, user, password, by_token: false })
+            if user == NODE_USER =>
+        {
             let salt = random::bytes::<16>();
             Some((*hash, Credential::new(*hash, password.reveal(), &salt, *ITERATIONS.start())))
         }
@@ -254,21 +260,26 @@ pub(crate) fn own_key(listener: &str, settings: &SaslMechanism, name: &str) -> S
 }
 
 /// Parses the JAAS configuration of a mechanism.
-pub(crate) fn jaas_of(listener: &str, settings: &SaslMechanism) -> Result<Vec<Entry>, Why> {
+pub(crate) fn jaas_of(listener: &str, settings: &SaslMechanism) -> Result<Vec<Entry>, SaslConfigProblem> {
     let Some(line) = &settings.jaas else { return Ok(Vec::new()) };
     let key = || own_key(listener, settings, "sasl.jaas.config");
-    jaas::parse(line.reveal()).map_err(|error| Why::Jaas { key: key(), error })
+    jaas::parse(line.reveal()).map_err(|error| SaslConfigProblem::Jaas { key: key(), error })
 }
 
-fn tokens(listener: &str, settings: &SaslMechanism, jaas: &[Entry], handler: &str) -> Result<Check, Why> {
+fn tokens(
+    listener: &str,
+    settings: &SaslMechanism,
+    jaas: &[Entry],
+    handler: &str,
+) -> Result<Check, SaslConfigProblem> {
     let oauth = &settings.oauthbearer;
     let module = jaas.iter().find(|entry| entry.module == Module::OAuthBearer);
     if let Some(url) = oauth.jwks_url.as_deref().filter(|_| handler != UNSECURED_TOKENS) {
         if oauth.audiences.is_empty() && !oauth.allow_unverified_audience {
-            return Err(Why::Unverified("sasl.oauthbearer.expected.audience", "audience"));
+            return Err(SaslConfigProblem::Unverified("sasl.oauthbearer.expected.audience", "audience"));
         }
         if oauth.issuer.is_none() && !oauth.allow_unverified_issuer {
-            return Err(Why::Unverified("sasl.oauthbearer.expected.issuer", "issuer"));
+            return Err(SaslConfigProblem::Unverified("sasl.oauthbearer.expected.issuer", "issuer"));
         }
         let rules = jwt::Rules {
             audiences: oauth.audiences.clone(),
@@ -281,7 +292,9 @@ fn tokens(listener: &str, settings: &SaslMechanism, jaas: &[Entry], handler: &st
         return Ok(Check::Tokens(Keys::open(url, oauth.jwks_refresh, module)?, rules));
     }
     // As in Kafka, the login module without a JWKS accepts unsigned tokens, which is meant for tests.
-    let Some(module) = module.filter(|_| handler != SIGNED_TOKENS) else { return Err(Why::NoKeys) };
+    let Some(module) = module.filter(|_| handler != SIGNED_TOKENS) else {
+        return Err(SaslConfigProblem::NoKeys);
+    };
     warn!(
         listener,
         "OAUTHBEARER accepts unsigned tokens, so a client can authenticate as any user: set \

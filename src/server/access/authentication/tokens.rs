@@ -5,18 +5,18 @@ use std::collections::HashMap;
 
 use klamm_metadata::tokens::is_expired;
 use klamm_security::scram::{Credential, Hash};
-use klamm_security::{Principal, Refused, TokenKey};
+use klamm_security::{AuthenticationError, Principal, TokenKey};
 use parking_lot::Mutex;
 
-use super::exchange::{Subject, World};
+use super::exchange::{ExchangeContext, Subject};
 
-pub(crate) struct TokenLogins {
+pub(crate) struct DelegationTokenCache {
     /// `None` if delegation tokens are disabled.
     key: Option<TokenKey>,
     credentials: Mutex<HashMap<(i8, String), Credential>>,
 }
 
-impl TokenLogins {
+impl DelegationTokenCache {
     pub(crate) fn new(key: Option<TokenKey>) -> Self {
         Self { key, credentials: Mutex::default() }
     }
@@ -28,17 +28,17 @@ impl TokenLogins {
         &self,
         hash: Hash,
         id: &str,
-        world: &World<'_>,
-    ) -> (Credential, Result<Subject, Refused>) {
+        context: &ExchangeContext<'_>,
+    ) -> (Credential, Result<Subject, AuthenticationError>) {
         let Some(key) = &self.key else {
             let why = "delegation tokens are disabled: delegation.token.secret.key is not set";
-            return (Credential::of_nobody(hash, id, None), Err(Refused::new(why)));
+            return (Credential::mock(hash, id, None), Err(AuthenticationError::new(why)));
         };
-        let refused = |why: &str| (key.credential_of_nobody(hash, id), Err(Refused::new(why)));
-        let Some(token) = world.image.delegation_tokens().get(id) else {
+        let refused = |why: &str| (key.mock_credential(hash, id), Err(AuthenticationError::new(why)));
+        let Some(token) = context.image.delegation_tokens().get(id) else {
             return refused("unknown delegation token");
         };
-        if is_expired(token, world.now_ms) {
+        if is_expired(token, context.now_ms) {
             return refused("the delegation token has expired");
         }
         let Ok(owner) = token.owner.parse::<Principal>() else {
@@ -48,10 +48,10 @@ impl TokenLogins {
             principal: Principal { by_token: true, ..owner },
             expires_ms: Some(token.expiration_timestamp.min(token.max_timestamp)),
         };
-        (self.credential(key, hash, id, world), Ok(subject))
+        (self.credential(key, hash, id, context), Ok(subject))
     }
 
-    fn credential(&self, key: &TokenKey, hash: Hash, id: &str, world: &World<'_>) -> Credential {
+    fn credential(&self, key: &TokenKey, hash: Hash, id: &str, context: &ExchangeContext<'_>) -> Credential {
         let place = (hash.id(), id.to_owned());
         if let Some(known) = self.credentials.lock().get(&place) {
             return known.clone();
@@ -59,7 +59,7 @@ impl TokenLogins {
         // Derive it without holding the lock.
         let credential = key.credential(hash, id);
         let mut credentials = self.credentials.lock();
-        credentials.retain(|(_, id), _| world.image.delegation_tokens().contains_key(id));
+        credentials.retain(|(_, id), _| context.image.delegation_tokens().contains_key(id));
         credentials.insert(place, credential.clone());
         credential
     }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use klamm_coordinator::{Answer, Request};
+use klamm_coordinator::{Request, Response};
 use klamm_net::Reply;
 use klamm_protocol::messages::delete_groups_request::DeleteGroupsRequest;
 use klamm_protocol::messages::delete_groups_response::{DeletableGroupResult, DeleteGroupsResponse};
@@ -11,24 +11,24 @@ use klamm_protocol::messages::describe_groups_response::{DescribeGroupsResponse,
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::list_groups_response::ListGroupsResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
-use crate::coordinators::{Asking, Outcome};
-use crate::groups::Groups;
+use crate::coordinators::{Outcome, PendingOutcome};
+use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer_all, client_of, failure};
 use crate::request::call::{Call, text};
 
 /// DescribeGroups, versions 0 to 6.
-pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeGroupsRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
     let asked = each(coordinator, &call, Operation::Describe, &request.groups, |group_id| {
         Request::DescribeGroups(vec![group_id])
     });
-    let rights = call.rights.clone();
+    let authorization = call.authorization.clone();
     Ok(answer_all(call, asked, move |outcomes| {
         let groups = outcomes.into_iter().flat_map(|(group_id, outcome)| match outcome {
-            Ok(Answer::DescribeGroups(described)) => described,
+            Ok(Response::DescribeGroups(described)) => described,
             outcome => {
                 let error_code = failure(&outcome);
                 vec![DescribedGroup { group_id, error_code, ..DescribedGroup::default() }]
@@ -37,7 +37,7 @@ pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> 
         let mut groups: Vec<DescribedGroup> = groups.collect();
         if shows_operations {
             for group in groups.iter_mut().filter(|group| group.error_code == 0) {
-                group.authorized_operations = rights.operations(ResourceType::Group, &group.group_id);
+                group.authorized_operations = authorization.operations(ResourceType::Group, &group.group_id);
             }
         }
         DescribeGroupsResponse { groups, ..DescribeGroupsResponse::default() }
@@ -45,14 +45,14 @@ pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> 
 }
 
 /// DeleteGroups, versions 0 to 3. Duplicate group ids are removed.
-pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: DeleteGroupsRequest = call.decode()?;
     let mut seen = HashSet::new();
     request.groups_names.retain(|name| seen.insert(name.clone()));
     let asked = each(coordinator, &call, Operation::Delete, &request.groups_names, Request::DeleteGroup);
     Ok(answer_all(call, asked, |outcomes| {
         let results = outcomes.into_iter().map(|(group_id, outcome)| match outcome {
-            Ok(Answer::DeleteGroup(result)) => result,
+            Ok(Response::DeleteGroup(result)) => result,
             outcome => {
                 let error_code = failure(&outcome);
                 let error_message = text(ErrorCode::from_wire(error_code).message());
@@ -70,15 +70,15 @@ pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
 
 /// Sends one request per group to its coordinator, if the client is authorized for `operation` on it.
 pub(super) fn each(
-    coordinator: &Groups,
+    coordinator: &GroupCoordinator,
     call: &Call,
     operation: Operation,
     group_ids: &[Str],
     request: impl Fn(Str) -> Request,
-) -> Vec<(Str, Asking<Answer>)> {
+) -> Vec<(Str, PendingOutcome<Response>)> {
     let client = client_of(call);
     let ask = |group_id: &Str| {
-        let allowed = call.rights.group(operation, group_id);
+        let allowed = call.authorization.group(operation, group_id);
         let asking = coordinator.ask(allowed, client.clone(), call.version, request(group_id.clone()));
         (group_id.detached(), asking)
     };
@@ -86,26 +86,26 @@ pub(super) fn each(
 }
 
 /// ListGroups, versions 0 to 5, over all shards on this broker.
-pub fn list(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn list_groups(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ListGroupsRequest = call.decode()?;
-    let asked = coordinator.ask_all(call.version, || Request::ListGroups {
+    let asked = coordinator.submit_to_all(call.version, || Request::ListGroups {
         states: request.states_filter.clone(),
         types: request.types_filter.clone(),
     });
     let asked = asked.into_iter().map(|asking| ((), asking)).collect();
-    let rights = call.rights.clone();
-    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Answer>)>| {
+    let authorization = call.authorization.clone();
+    Ok(answer_all(call, asked, move |outcomes: Vec<((), Outcome<Response>)>| {
         let mut response = ListGroupsResponse::default();
         for (_, outcome) in outcomes {
             match outcome {
-                Ok(Answer::ListGroups(groups)) => response.groups.extend(groups),
+                Ok(Response::ListGroups(groups)) => response.groups.extend(groups),
                 // The shard has moved to another broker, which lists its groups.
                 Err(ErrorCode::NotCoordinator) => {}
                 outcome => response.error_code = failure(&outcome),
             }
         }
-        if !rights.may(Operation::Describe) {
-            let is_seen = |id: &str| rights.has(Operation::Describe, (ResourceType::Group, id));
+        if !authorization.allows_on_cluster(Operation::Describe) {
+            let is_seen = |id: &str| authorization.allows(Operation::Describe, (ResourceType::Group, id));
             response.groups.retain(|group| is_seen(&group.group_id));
         }
         response.groups.sort_by(|one, other| one.group_id.cmp(&other.group_id));

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use klamm_coordinator::{Answer, Request};
-use klamm_metadata::Rights;
-use klamm_metadata::rights::Denied;
+use klamm_coordinator::{Request, Response};
+use klamm_metadata::Authorization;
+use klamm_metadata::authorization::AuthorizationError;
 use klamm_net::Reply;
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::consumer_group_describe_response::{
@@ -13,11 +13,11 @@ use klamm_protocol::messages::consumer_group_describe_response::{
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use super::admin::each;
 use crate::coordinators::Outcome;
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::{Call, text};
 
@@ -25,7 +25,7 @@ pub(super) const HIDDEN_TOPICS: &str =
     "The group reads topics that the client is not authorized to describe.";
 
 /// ConsumerGroupHeartbeat, versions 0 and 1.
-pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupHeartbeatRequest = call.decode()?;
     if !coordinator.core.config().groups.serves_consumer_protocol {
         let error_code = ErrorCode::UnsupportedVersion.code();
@@ -35,9 +35,9 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
         }));
     }
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     if allowed.is_ok()
-        && let Some(denied) = refused_subscription(&call.rights, &request)
+        && let Some(denied) = refused_subscription(&call.authorization, &request)
     {
         let error_code = ErrorCode::from(denied).code();
         return Ok(call.reply(&ConsumerGroupHeartbeatResponse {
@@ -47,8 +47,8 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
     }
     let request = Request::ConsumerGroupHeartbeat(request);
     let asking = coordinator.ask(allowed, client_of(&call), call.version, request);
-    Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
-        Ok(Answer::ConsumerGroupHeartbeat(response)) => response,
+    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+        Ok(Response::ConsumerGroupHeartbeat(response)) => response,
         outcome => ConsumerGroupHeartbeatResponse {
             error_code: failure(&outcome),
             ..ConsumerGroupHeartbeatResponse::default()
@@ -57,35 +57,38 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
 }
 
 /// The denial, if the member subscribes to a topic that it is not authorized to describe.
-fn refused_subscription(rights: &Rights, request: &ConsumerGroupHeartbeatRequest) -> Option<Denied> {
+fn refused_subscription(
+    authorization: &Authorization,
+    request: &ConsumerGroupHeartbeatRequest,
+) -> Option<AuthorizationError> {
     let mut names = request.subscribed_topic_names.iter().flatten();
-    names.find_map(|name| rights.topic(Operation::Describe, name).err())
+    names.find_map(|name| authorization.topic(Operation::Describe, name).err())
 }
 
-fn has_hidden_topic(rights: &Rights, group: &DescribedGroup) -> bool {
+fn has_hidden_topic(authorization: &Authorization, group: &DescribedGroup) -> bool {
     let assignments = group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment]);
     let topics = assignments.flat_map(|assignment| &assignment.topic_partitions);
-    hides_any(rights, topics.map(|topic| &topic.topic_name))
+    hides_any(authorization, topics.map(|topic| &topic.topic_name))
 }
 
 /// Whether the client is not authorized to describe one of these topics.
-pub(super) fn hides_any<'a>(rights: &Rights, names: impl Iterator<Item = &'a Str>) -> bool {
-    let is_hidden = |name: &Str| rights.topic(Operation::Describe, name).is_err();
-    rights.are_limited() && names.collect::<BTreeSet<_>>().into_iter().any(is_hidden)
+pub(super) fn hides_any<'a>(authorization: &Authorization, names: impl Iterator<Item = &'a Str>) -> bool {
+    let is_hidden = |name: &Str| authorization.topic(Operation::Describe, name).is_err();
+    authorization.is_enforced() && names.collect::<BTreeSet<_>>().into_iter().any(is_hidden)
 }
 
 /// ConsumerGroupDescribe, versions 0 and 1. A group with a topic that the client may not describe gets an error
 /// instead.
-pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupDescribeRequest = call.decode()?;
     let shows_operations = request.include_authorized_operations;
     let asked = each(coordinator, &call, Operation::Describe, &request.group_ids, |group_id| {
         Request::ConsumerGroupDescribe(vec![group_id])
     });
-    let rights = call.rights.clone();
+    let authorization = call.authorization.clone();
     Ok(answer_all(call, asked, move |outcomes| {
         let groups = outcomes.into_iter().flat_map(|(group_id, outcome)| match outcome {
-            Ok(Answer::ConsumerGroupDescribe(described)) => described,
+            Ok(Response::ConsumerGroupDescribe(described)) => described,
             outcome => {
                 let error_code = failure(&outcome);
                 vec![DescribedGroup { group_id, error_code, ..DescribedGroup::default() }]
@@ -93,13 +96,13 @@ pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> 
         });
         let mut groups: Vec<DescribedGroup> = groups.collect();
         for group in groups.iter_mut().filter(|group| group.error_code == 0) {
-            if has_hidden_topic(&rights, group) {
+            if has_hidden_topic(&authorization, group) {
                 let group_id = std::mem::take(&mut group.group_id);
                 let error_code = ErrorCode::TopicAuthorizationFailed.code();
                 let error_message = text(HIDDEN_TOPICS);
                 *group = DescribedGroup { group_id, error_code, error_message, ..DescribedGroup::default() };
             } else if shows_operations {
-                group.authorized_operations = rights.operations(ResourceType::Group, &group.group_id);
+                group.authorized_operations = authorization.operations(ResourceType::Group, &group.group_id);
             }
         }
         ConsumerGroupDescribeResponse { groups, ..ConsumerGroupDescribeResponse::default() }

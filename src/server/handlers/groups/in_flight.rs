@@ -3,28 +3,28 @@
 
 use std::collections::HashSet;
 
-use klamm_metadata::Rights;
+use klamm_metadata::Authorization;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::{InFlight, Unfinished, encode};
 use klamm_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
 use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponse, DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
 };
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
-use crate::share::Shares;
+use crate::share::SharePartitionManager;
 
 /// Describes each group once, so that a small request cannot cause a huge response.
 pub(super) fn answer(
-    shares: &Shares,
-    rights: &Rights,
+    shares: &SharePartitionManager,
+    authorization: &Authorization,
     request: &DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let mut seen = HashSet::new();
     let groups = request.groups.iter().filter(|asked| seen.insert(&*asked.group_id)).map(|asked| {
         let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
-        match rights.group(Operation::Describe, &asked.group_id) {
-            Ok(allowed) => group.unknown_tags = encode(&partitions(shares, rights, allowed.name())),
+        match authorization.group(Operation::Describe, &asked.group_id) {
+            Ok(allowed) => group.unknown_tags = encode(&partitions(shares, authorization, allowed.name())),
             Err(denied) => group.error_code = ErrorCode::from(denied).code(),
         }
         group
@@ -33,7 +33,7 @@ pub(super) fn answer(
 }
 
 /// The group's partitions whose topics the client is authorized to describe.
-fn partitions(shares: &Shares, rights: &Rights, group: &str) -> Vec<InFlight> {
+fn partitions(shares: &SharePartitionManager, authorization: &Authorization, group: &str) -> Vec<InFlight> {
     let image = shares.core.image();
     let seen = shares.in_flight(group).into_iter().filter_map(|(key, own)| {
         let topic = image.topic_by_id(key.topic_id)?.name.as_str();
@@ -45,7 +45,7 @@ fn partitions(shares: &Shares, rights: &Rights, group: &str) -> Vec<InFlight> {
             member: one.member.as_deref().map(Into::into),
             lock_left_ms: one.lock_left_ms,
         });
-        rights.has(Operation::Describe, (ResourceType::Topic, topic)).then(|| InFlight {
+        authorization.allows(Operation::Describe, (ResourceType::Topic, topic)).then(|| InFlight {
             topic: topic.into(),
             partition: key.partition,
             delayed: own.delayed.try_into().unwrap_or(i64::MAX),

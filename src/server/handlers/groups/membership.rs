@@ -1,6 +1,6 @@
 //! The classic group protocol: JoinGroup (11), Heartbeat (12), LeaveGroup (13), SyncGroup (14).
 
-use klamm_coordinator::{Answer, Request};
+use klamm_coordinator::{Request, Response};
 use klamm_net::Reply;
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
 use klamm_protocol::messages::heartbeat_response::HeartbeatResponse;
@@ -11,10 +11,10 @@ use klamm_protocol::messages::leave_group_response::LeaveGroupResponse;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{DecodeError, ErrorCode};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 
 use crate::coordinators::Outcome;
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer, client_of, failure};
 use crate::request::call::Call;
 
@@ -26,15 +26,15 @@ const PROTOCOL_NULLABLE_FROM: i16 = 7;
 const PROTOCOL_SAID_FROM: i16 = 5;
 
 /// JoinGroup, versions 0 to 9.
-pub fn join(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn join_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: JoinGroupRequest = call.decode()?;
     let (group_id, member_id, version) =
         (request.group_id.clone(), request.member_id.detached(), call.version);
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = coordinator.ask(allowed, client_of(&call), version, Request::JoinGroup(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
+    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
-            Ok(Answer::JoinGroup(response)) => response,
+            Ok(Response::JoinGroup(response)) => response,
             outcome => {
                 JoinGroupResponse { error_code: failure(&outcome), member_id, ..JoinGroupResponse::default() }
             }
@@ -49,7 +49,7 @@ pub fn join(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// SyncGroup, versions 0 to 5.
-pub fn sync(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn sync_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: SyncGroupRequest = call.decode()?;
     let is_told = request.protocol_type.is_some() && request.protocol_name.is_some();
     if call.version >= PROTOCOL_SAID_FROM && !is_told {
@@ -57,22 +57,22 @@ pub fn sync(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
         return Ok(call.reply(&SyncGroupResponse { error_code, ..SyncGroupResponse::default() }));
     }
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::SyncGroup(request));
-    Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
-        Ok(Answer::SyncGroup(response)) => response,
+    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+        Ok(Response::SyncGroup(response)) => response,
         outcome => SyncGroupResponse { error_code: failure(&outcome), ..SyncGroupResponse::default() },
     }))
 }
 
 /// Heartbeat, versions 0 to 4.
-pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: HeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::Heartbeat(request));
-    Ok(answer(call, asking, |outcome: Outcome<Answer>| match outcome {
-        Ok(Answer::Heartbeat(response)) => response,
+    Ok(answer(call, asking, |outcome: Outcome<Response>| match outcome {
+        Ok(Response::Heartbeat(response)) => response,
         // The member's session timeout restarts when its group is loaded.
         Err(ErrorCode::CoordinatorLoadInProgress) => HeartbeatResponse::default(),
         outcome => HeartbeatResponse { error_code: failure(&outcome), ..HeartbeatResponse::default() },
@@ -80,7 +80,7 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
 }
 
 /// LeaveGroup, versions 0 to 5.
-pub fn leave(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn leave_group(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: LeaveGroupRequest = call.decode()?;
     let version = call.version;
     if version < LEAVE_MANY_FROM {
@@ -88,11 +88,11 @@ pub fn leave(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
         request.members = vec![MemberIdentity { member_id, ..MemberIdentity::default() }];
     }
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = coordinator.ask(allowed, client_of(&call), version, Request::LeaveGroup(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
+    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
-            Ok(Answer::LeaveGroup(response)) => response,
+            Ok(Response::LeaveGroup(response)) => response,
             outcome => LeaveGroupResponse { error_code: failure(&outcome), ..LeaveGroupResponse::default() },
         };
         if version < LEAVE_MANY_FROM {

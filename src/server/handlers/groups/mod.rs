@@ -9,8 +9,8 @@ pub mod share;
 pub mod share_offsets;
 mod transactional_offsets;
 
-pub use admin::{delete, describe, list};
-pub use consumer::{describe as describe_consumer, heartbeat as heartbeat_consumer};
-pub use membership::{heartbeat, join, leave, sync};
-pub use offsets::{commit, delete as delete_offsets, fetch};
-pub use transactional_offsets::commit as commit_in_transaction;
+pub use admin::{delete_groups, describe_groups, list_groups};
+pub use consumer::{describe as consumer_group_describe, heartbeat as consumer_group_heartbeat};
+pub use membership::{heartbeat, join_group, leave_group, sync_group};
+pub use offsets::{delete as offset_delete, offset_commit, offset_fetch};
+pub use transactional_offsets::commit as txn_offset_commit;

@@ -3,8 +3,8 @@
 
 use std::collections::HashMap;
 
-use klamm_coordinator::{Answer, Request};
-use klamm_metadata::{Image, Rights};
+use klamm_coordinator::{Request, Response};
+use klamm_metadata::{Authorization, Image};
 use klamm_net::Reply;
 use klamm_protocol::messages::offset_commit_request::{OffsetCommitRequest, OffsetCommitRequestTopic};
 use klamm_protocol::messages::offset_commit_response::{
@@ -22,10 +22,10 @@ use klamm_protocol::messages::offset_fetch_response::{
     OffsetFetchResponsePartitions, OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
-use crate::coordinators::{Asking, Outcome};
-use crate::groups::Groups;
+use crate::coordinators::{Outcome, PendingOutcome};
+use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::Call;
 
@@ -37,10 +37,10 @@ const MANY_GROUPS_FROM: i16 = 8;
 const TOP_LEVEL_ERROR_FROM: i16 = 2;
 
 /// OffsetCommit, versions 2 to 10.
-pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn offset_commit(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetCommitRequest = call.decode()?;
     let group_id = request.group_id.clone();
-    let allowed = match call.rights.group(Operation::Read, &group_id) {
+    let allowed = match call.authorization.group(Operation::Read, &group_id) {
         Ok(allowed) => allowed,
         Err(denied) => {
             let topics = refuse_commit(&request.topics, ErrorCode::from(denied).code());
@@ -55,7 +55,7 @@ pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
         if by_id && let Some(found) = image.topic_by_id(topic.topic_id) {
             topic.name = Str::from(found.name.as_str());
         }
-        split_commit(&image, (&call.rights, by_id), topic, &mut known, &mut response.topics);
+        split_commit(&image, (&call.authorization, by_id), topic, &mut known, &mut response.topics);
     }
     request.topics = known;
     if request.topics.is_empty() {
@@ -63,9 +63,9 @@ pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }
     let names: Vec<OffsetCommitRequestTopic> = request.topics.clone();
     let asking = coordinator.ask(Ok(allowed), client_of(&call), call.version, Request::OffsetCommit(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
+    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
         let answered = match outcome {
-            Ok(Answer::OffsetCommit(answered)) => answered.topics,
+            Ok(Response::OffsetCommit(answered)) => answered.topics,
             outcome => refuse_commit(&names, failure(&outcome)),
         };
         response.topics = merged(response.topics, answered);
@@ -76,7 +76,7 @@ pub fn commit(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
 /// Splits a topic's partitions into those to commit and those that are unknown or not authorized.
 pub(super) fn split_commit(
     image: &Image,
-    (rights, by_id): (&Rights, bool),
+    (authorization, by_id): (&Authorization, bool),
     topic: OffsetCommitRequestTopic,
     known: &mut Vec<OffsetCommitRequestTopic>,
     refused: &mut Vec<OffsetCommitResponseTopic>,
@@ -86,7 +86,7 @@ pub(super) fn split_commit(
         false => ErrorCode::UnknownTopicOrPartition,
     };
     let is_unknown_id = missing == ErrorCode::UnknownTopicId;
-    let denied = if is_unknown_id { None } else { rights.topic(Operation::Read, &topic.name).err() };
+    let denied = if is_unknown_id { None } else { authorization.topic(Operation::Read, &topic.name).err() };
     let found = image.topic(&topic.name).filter(|_| denied.is_none());
     let missing = denied.map_or(missing, ErrorCode::from);
     let OffsetCommitRequestTopic { name, topic_id, partitions, .. } = topic;
@@ -159,7 +159,7 @@ pub(super) fn merged(
 }
 
 /// OffsetFetch, versions 1 to 10.
-pub fn fetch(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn offset_fetch(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetFetchRequest = call.decode()?;
     let (version, image) = (call.version, coordinator.core.image());
     if version < MANY_GROUPS_FROM {
@@ -167,19 +167,19 @@ pub fn fetch(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }
     let require_stable = request.require_stable;
     let client = client_of(&call);
-    let rights = call.rights.clone();
+    let authorization = call.authorization.clone();
     let asked = request.groups.into_iter().map(|mut group| {
         let group_id = group.group_id.clone();
-        let allowed = rights.group(Operation::Describe, &group_id);
+        let allowed = authorization.group(Operation::Describe, &group_id);
         let mut unknown =
             if version >= TOPIC_IDS_FROM { name_topics(&image, &mut group) } else { Vec::new() };
         if allowed.is_ok() {
-            hide_topics(&rights, &mut group, &mut unknown);
+            hide_topics(&authorization, &mut group, &mut unknown);
         }
         let plain = group.clone();
         let has_none = group.topics.as_ref().is_some_and(Vec::is_empty) && !unknown.is_empty();
         let asking = if has_none && allowed.is_ok() {
-            Asking::Now(Ok(Answer::OffsetFetch(fetched_nothing(&group, 0))))
+            PendingOutcome::Now(Ok(Response::OffsetFetch(fetched_nothing(&group, 0))))
         } else {
             let request = Request::OffsetFetch { group, require_stable };
             coordinator.ask(allowed, client.clone(), version, request)
@@ -187,32 +187,37 @@ pub fn fetch(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
         ((plain, unknown), asking)
     });
     let asked = asked.collect();
-    let rights = call.rights.clone();
-    Ok(answer_all(call, asked, move |outcomes: Vec<((OffsetFetchRequestGroup, Vec<_>), Outcome<Answer>)>| {
-        let groups = outcomes.into_iter().map(|((asked, unknown), outcome)| {
-            let mut group = match outcome {
-                Ok(Answer::OffsetFetch(group)) => group,
-                outcome => fetched_nothing(&asked, failure(&outcome)),
-            };
-            if asked.topics.is_none() {
-                let is_seen = |name: &str| rights.has(Operation::Describe, (ResourceType::Topic, name));
-                group.topics.retain(|topic| is_seen(&topic.name));
+    let authorization = call.authorization.clone();
+    Ok(answer_all(
+        call,
+        asked,
+        move |outcomes: Vec<((OffsetFetchRequestGroup, Vec<_>), Outcome<Response>)>| {
+            let groups = outcomes.into_iter().map(|((asked, unknown), outcome)| {
+                let mut group = match outcome {
+                    Ok(Response::OffsetFetch(group)) => group,
+                    outcome => fetched_nothing(&asked, failure(&outcome)),
+                };
+                if asked.topics.is_none() {
+                    let is_seen =
+                        |name: &str| authorization.allows(Operation::Describe, (ResourceType::Topic, name));
+                    group.topics.retain(|topic| is_seen(&topic.name));
+                }
+                if version >= TOPIC_IDS_FROM {
+                    identify_topics(&image, &mut group);
+                }
+                if group.error_code == 0 {
+                    group.topics.extend(unknown);
+                }
+                group
+            });
+            let groups: Vec<OffsetFetchResponseGroup> = groups.collect();
+            if version < MANY_GROUPS_FROM {
+                as_single(groups, version)
+            } else {
+                OffsetFetchResponse { groups, ..OffsetFetchResponse::default() }
             }
-            if version >= TOPIC_IDS_FROM {
-                identify_topics(&image, &mut group);
-            }
-            if group.error_code == 0 {
-                group.topics.extend(unknown);
-            }
-            group
-        });
-        let groups: Vec<OffsetFetchResponseGroup> = groups.collect();
-        if version < MANY_GROUPS_FROM {
-            as_single(groups, version)
-        } else {
-            OffsetFetchResponse { groups, ..OffsetFetchResponse::default() }
-        }
-    }))
+        },
+    ))
 }
 
 /// The single group of a request before version 8.
@@ -252,13 +257,13 @@ fn name_topics(image: &Image, group: &mut OffsetFetchRequestGroup) -> Vec<Offset
 
 /// Removes the topics that the client is not authorized to describe, and adds their errors to `refused`.
 fn hide_topics(
-    rights: &Rights,
+    authorization: &Authorization,
     group: &mut OffsetFetchRequestGroup,
     refused: &mut Vec<OffsetFetchResponseTopics>,
 ) {
     if let Some(topics) = &mut group.topics {
         topics.retain(|topic| {
-            let denied = rights.topic(Operation::Describe, &topic.name).err();
+            let denied = authorization.topic(Operation::Describe, &topic.name).err();
             let code = denied.map(|denied| ErrorCode::from(denied).code());
             refused.extend(code.map(|code| nothing_of(topic, code)));
             code.is_none()
@@ -334,15 +339,15 @@ fn as_single(groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFetch
 }
 
 /// OffsetDelete, version 0.
-pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let mut request: OffsetDeleteRequest = call.decode()?;
     let image = coordinator.core.image();
     let mut refused = Vec::new();
     let mut known = Vec::new();
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Delete, &group_id);
+    let allowed = call.authorization.group(Operation::Delete, &group_id);
     for mut topic in std::mem::take(&mut request.topics) {
-        let denied = call.rights.topic(Operation::Read, &topic.name).err();
+        let denied = call.authorization.topic(Operation::Read, &topic.name).err();
         let found = image.topic(&topic.name).filter(|_| denied.is_none());
         let missing = denied.map_or(ErrorCode::UnknownTopicOrPartition, ErrorCode::from);
         let mut absent = Vec::new();
@@ -365,9 +370,9 @@ pub fn delete(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
     }
     request.topics = known;
     let asking = coordinator.ask(allowed, client_of(&call), call.version, Request::OffsetDelete(request));
-    Ok(answer(call, asking, move |outcome: Outcome<Answer>| {
+    Ok(answer(call, asking, move |outcome: Outcome<Response>| {
         let mut response = match outcome {
-            Ok(Answer::OffsetDelete(response)) => response,
+            Ok(Response::OffsetDelete(response)) => response,
             outcome => {
                 OffsetDeleteResponse { error_code: failure(&outcome), ..OffsetDeleteResponse::default() }
             }

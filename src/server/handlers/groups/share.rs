@@ -1,9 +1,9 @@
 //! The group coordinator's APIs for share groups: ShareGroupHeartbeat (76), ShareGroupDescribe (77),
 //! AlterShareGroupOffsets (91), DeleteShareGroupOffsets (92).
 
-use klamm_coordinator::{Answer, Request};
-use klamm_metadata::Rights;
-use klamm_metadata::rights::{AllowedGroup, Denied};
+use klamm_coordinator::{Request, Response};
+use klamm_metadata::Authorization;
+use klamm_metadata::authorization::{AuthorizationError, AuthorizedGroup};
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
 use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
@@ -14,27 +14,29 @@ use klamm_protocol::messages::share_group_describe_response::{DescribedGroup, Sh
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Str};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 
 use super::consumer::{HIDDEN_TOPICS, hides_any};
-use crate::coordinators::{Asking, Outcome};
+use crate::coordinators::{Outcome, PendingOutcome};
 use crate::core::Core;
-use crate::groups::Groups;
+use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::{Call, text};
-use crate::share::{SWITCHED_OFF, is_switched_on};
+use crate::share::{DISABLED_MESSAGE, is_enabled};
 
 /// ShareGroupHeartbeat, version 1.
-pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn share_group_heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ShareGroupHeartbeatRequest = call.decode()?;
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id).and_then(|allowed| {
+    let allowed = call.authorization.group(Operation::Read, &group_id).and_then(|allowed| {
         let mut names = request.subscribed_topic_names.iter().flatten();
-        names.try_for_each(|name| call.rights.topic(Operation::Describe, name).map(drop)).map(|()| allowed)
+        names
+            .try_for_each(|name| call.authorization.topic(Operation::Describe, name).map(drop))
+            .map(|()| allowed)
     });
     let asking = ask(coordinator, &call, allowed, Request::ShareGroupHeartbeat(request));
     Ok(answer(call, asking, |outcome| match outcome {
-        Ok(Answer::ShareGroupHeartbeat(response)) => response,
+        Ok(Response::ShareGroupHeartbeat(response)) => response,
         outcome => {
             let (error_code, error_message) = refusal(&outcome);
             ShareGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
@@ -43,18 +45,18 @@ pub fn heartbeat(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError>
 }
 
 /// ShareGroupDescribe, version 1. A group with a topic that the client may not describe gets an error instead.
-pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn share_group_describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let ShareGroupDescribeRequest { group_ids, include_authorized_operations, .. } = call.decode()?;
     let asked = group_ids.iter().map(|id| {
-        let allowed = call.rights.group(Operation::Describe, id);
+        let allowed = call.authorization.group(Operation::Describe, id);
         (id.detached(), ask(coordinator, &call, allowed, Request::ShareGroupDescribe(id.detached())))
     });
-    let (asked, rights) = (asked.collect(), call.rights.clone());
+    let (asked, authorization) = (asked.collect(), call.authorization.clone());
     Ok(answer_all(call, asked, move |outcomes| {
         let groups = outcomes.into_iter().map(|(group_id, outcome)| {
-            let mut group = described(&rights, group_id, outcome);
+            let mut group = described(&authorization, group_id, outcome);
             if include_authorized_operations && group.error_code == 0 {
-                group.authorized_operations = rights.operations(ResourceType::Group, &group.group_id);
+                group.authorized_operations = authorization.operations(ResourceType::Group, &group.group_id);
             }
             group
         });
@@ -62,11 +64,11 @@ pub fn describe(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> 
     }))
 }
 
-fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> DescribedGroup {
+fn described(authorization: &Authorization, group_id: Str, outcome: Outcome<Response>) -> DescribedGroup {
     let (error_code, error_message) = match outcome {
-        Ok(Answer::ShareGroupDescribe(group)) => {
+        Ok(Response::ShareGroupDescribe(group)) => {
             let topics = group.members.iter().flat_map(|member| &member.assignment.topic_partitions);
-            if !hides_any(rights, topics.map(|topic| &topic.topic_name)) {
+            if !hides_any(authorization, topics.map(|topic| &topic.topic_name)) {
                 return group;
             }
             (ErrorCode::TopicAuthorizationFailed.code(), text(HIDDEN_TOPICS))
@@ -77,13 +79,13 @@ fn described(rights: &Rights, group_id: Str, outcome: Outcome<Answer>) -> Descri
 }
 
 /// AlterShareGroupOffsets, version 0. The coordinator authorizes each topic.
-pub fn alter_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn alter_share_group_offsets(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: AlterShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Read, &group_id);
+    let allowed = call.authorization.group(Operation::Read, &group_id);
     let asking = ask(coordinator, &call, allowed, Request::AlterShareGroupOffsets(request));
     Ok(answer(call, asking, |outcome| match outcome {
-        Ok(Answer::AlterShareGroupOffsets(response)) => response,
+        Ok(Response::AlterShareGroupOffsets(response)) => response,
         outcome => {
             let (error_code, error_message) = refusal(&outcome);
             AlterShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
@@ -92,13 +94,13 @@ pub fn alter_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeEr
 }
 
 /// DeleteShareGroupOffsets, version 0. The coordinator authorizes each topic.
-pub fn delete_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeError> {
+pub fn delete_share_group_offsets(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: DeleteShareGroupOffsetsRequest = call.decode()?;
     let group_id = request.group_id.clone();
-    let allowed = call.rights.group(Operation::Delete, &group_id);
+    let allowed = call.authorization.group(Operation::Delete, &group_id);
     let asking = ask(coordinator, &call, allowed, Request::DeleteShareGroupOffsets(request));
     Ok(answer(call, asking, |outcome| match outcome {
-        Ok(Answer::DeleteShareGroupOffsets(response)) => response,
+        Ok(Response::DeleteShareGroupOffsets(response)) => response,
         outcome => {
             let (error_code, error_message) = refusal(&outcome);
             DeleteShareGroupOffsetsResponse { error_code, error_message, ..Default::default() }
@@ -108,18 +110,18 @@ pub fn delete_offsets(coordinator: &Groups, call: Call) -> Result<Reply, DecodeE
 
 /// Fails unless share groups are enabled.
 pub(super) fn check_served(core: &Core) -> Outcome<()> {
-    if is_switched_on(core) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
+    if is_enabled(core) { Ok(()) } else { Err(ErrorCode::UnsupportedVersion) }
 }
 
 fn ask(
-    coordinator: &Groups,
+    coordinator: &GroupCoordinator,
     call: &Call,
-    allowed: Result<AllowedGroup<'_>, Denied>,
+    allowed: Result<AuthorizedGroup<'_>, AuthorizationError>,
     request: Request,
-) -> Asking<Answer> {
+) -> PendingOutcome<Response> {
     match check_served(&coordinator.core) {
         Ok(()) => coordinator.ask(allowed, client_of(call), call.version, request),
-        Err(code) => Asking::Now(Err(code)),
+        Err(code) => PendingOutcome::Now(Err(code)),
     }
 }
 
@@ -127,7 +129,7 @@ fn ask(
 pub(super) fn refusal<A>(outcome: &Outcome<A>) -> (i16, Option<Str>) {
     let code = ErrorCode::from_wire(failure(outcome));
     let message = match code {
-        ErrorCode::UnsupportedVersion => SWITCHED_OFF,
+        ErrorCode::UnsupportedVersion => DISABLED_MESSAGE,
         code => code.message(),
     };
     (code.code(), text(message))

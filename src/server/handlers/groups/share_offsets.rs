@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_coordinator::share::{NO_OFFSET, ShareKey};
-use klamm_coordinator::{Answer, Client, Request};
-use klamm_metadata::{Rights, Topic};
+use klamm_coordinator::{Client, Request, Response};
+use klamm_metadata::{Authorization, Topic};
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as AskedGroup,
@@ -17,7 +17,7 @@ use klamm_protocol::messages::describe_share_group_offsets_response::{
     DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str, in_flight};
-use klamm_security::rights::{Operation, ResourceType};
+use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
 use super::share::{check_served, refusal};
@@ -29,7 +29,7 @@ use crate::share::ShareOffsets;
 /// The first version whose response has the lag.
 const LAG_FROM: i16 = 1;
 /// How long to wait for the share coordinators of one group.
-const PATIENCE: Duration = Duration::from_secs(15);
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The partitions of one topic to describe.
 struct Wanted {
@@ -43,15 +43,15 @@ struct Wanted {
 /// not exist.
 pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let request: DescribeShareGroupOffsetsRequest = call.decode()?;
-    if in_flight::is_asked(&request) {
-        return Ok(call.reply(&super::in_flight::answer(&broker.shares, &call.rights, &request)));
+    if in_flight::is_requested(&request) {
+        return Ok(call.reply(&super::in_flight::answer(&broker.shares, &call.authorization, &request)));
     }
-    let (broker, rights, version) = (Arc::clone(broker), call.rights.clone(), call.version);
+    let (broker, authorization, version) = (Arc::clone(broker), call.authorization.clone(), call.version);
     Ok(Reply::Later(Box::pin(async move {
         let mut response = DescribeShareGroupOffsetsResponse::default();
         for asked in request.groups {
             let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
-            match wanted(&broker, &rights, asked).await {
+            match wanted(&broker, &authorization, asked).await {
                 Ok(wanted) => {
                     group.topics = describe_topics(&broker, &group.group_id, &wanted, version).await
                 }
@@ -64,13 +64,18 @@ pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> 
 }
 
 /// The requested partitions, or else all of the group's that the client is authorized to describe.
-async fn wanted(broker: &Arc<Broker>, rights: &Rights, asked: AskedGroup) -> Outcome<Vec<Wanted>> {
+async fn wanted(
+    broker: &Arc<Broker>,
+    authorization: &Authorization,
+    asked: AskedGroup,
+) -> Outcome<Vec<Wanted>> {
     check_served(&broker.core)?;
-    let allowed = rights.group(Operation::Describe, &asked.group_id)?;
+    let allowed = authorization.group(Operation::Describe, &asked.group_id)?;
     let image = broker.core.image();
     if let Some(topics) = asked.topics {
         let named = topics.into_iter().map(|asked| {
-            let allowed = rights.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
+            let allowed =
+                authorization.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
             let topic = allowed.map(|allowed| image.topic(allowed.name()).cloned());
             Wanted { name: asked.topic_name, topic, partitions: asked.partitions }
         });
@@ -78,15 +83,17 @@ async fn wanted(broker: &Arc<Broker>, rights: &Rights, asked: AskedGroup) -> Out
     }
     let request = Request::SharePartitions(asked.group_id.clone());
     let asking = broker.groups.ask(Ok(allowed), Client::default(), 0, request);
-    let Answer::SharePartitions(all) = asking.outcome().await? else {
+    let Response::SharePartitions(all) = asking.outcome().await? else {
         return Err(ErrorCode::UnknownServerError);
     };
     let seen = all.iter().filter_map(|(topic_id, partitions)| {
         let topic = image.topic_by_id(topic_id)?;
-        rights.has(Operation::Describe, (ResourceType::Topic, topic.name.as_str())).then(|| Wanted {
-            name: topic.name.as_str().into(),
-            topic: Ok(Some(Arc::clone(topic))),
-            partitions: partitions.to_vec(),
+        authorization.allows(Operation::Describe, (ResourceType::Topic, topic.name.as_str())).then(|| {
+            Wanted {
+                name: topic.name.as_str().into(),
+                topic: Ok(Some(Arc::clone(topic))),
+                partitions: partitions.to_vec(),
+            }
         })
     });
     Ok(seen.collect())
@@ -103,7 +110,7 @@ async fn describe_topics(
         .iter()
         .flat_map(|it| it.partitions.iter().filter_map(|index| it.key(&group, *index)))
         .collect();
-    let mut offsets = ShareOffsets::read(&broker.shares.persister, keys, PATIENCE).await;
+    let mut offsets = ShareOffsets::read(&broker.shares.persister, keys, TIMEOUT).await;
     if version >= LAG_FROM {
         offsets = offsets.with_lags(&broker.core, &broker.leaders).await;
     }

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use klamm_coordinator::{Answer, TransactionalCommit, is_group_id};
-use klamm_metadata::Rights;
+use klamm_coordinator::{Response, TransactionalCommit, is_group_id};
+use klamm_metadata::Authorization;
 use klamm_net::Reply;
 use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -20,17 +20,17 @@ use klamm_protocol::messages::txn_offset_commit_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_record::NO_SEQUENCE;
-use klamm_security::rights::Operation;
-use klamm_storage::{Opening, VerificationGuard};
+use klamm_security::authorization::Operation;
+use klamm_storage::{VerificationGuard, VerificationRequest};
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::offsets::{merged, refuse_commit, split_commit};
 use crate::broker::Broker;
-use crate::coordinators::{Asking, Outcome, code_for_clients};
+use crate::coordinators::{Outcome, PendingOutcome, code_for_clients};
 use crate::groups::OFFSETS_TOPIC;
 use crate::handlers::coordinated::{answer, client_of, failure};
 use crate::request::call::Call;
-use crate::transactions::verifier::{Question, Understanding};
+use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
 
 /// The first version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 6;
@@ -40,52 +40,54 @@ const LOADING_FROM: i16 = 2;
 pub fn commit(broker: &Arc<Broker>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: TxnOffsetCommitRequest = call.decode()?;
     let version = call.version;
-    let allowed = call.rights.transactional_id(Operation::Write, &request.transactional_id);
-    if let Err(denied) = allowed.and_then(|_| call.rights.group(Operation::Read, &request.group_id)) {
+    let allowed = call.authorization.transactional_id(Operation::Write, &request.transactional_id);
+    if let Err(denied) = allowed.and_then(|_| call.authorization.group(Operation::Read, &request.group_id)) {
         let topics: Vec<_> = request.topics.into_iter().map(plain).collect();
         let refused = refuse_commit(&topics, ErrorCode::from(denied).code());
         return Ok(call.reply(&respond(refused, version)));
     }
-    let (transactional_id, commit, refused) = take_apart(broker, &call.rights, request, version);
+    let (transactional_id, commit, refused) = to_offset_commit(broker, &call.authorization, request, version);
     let names = commit.request.topics.clone();
-    let finish = move |outcome: Outcome<Answer>| {
+    let finish = move |outcome: Outcome<Response>| {
         let answered = match outcome {
-            Ok(Answer::OffsetCommit(answered)) => answered.topics,
+            Ok(Response::OffsetCommit(answered)) => answered.topics,
             outcome => refuse_commit(&names, failure(&outcome)),
         };
         respond(merged(refused, answered), version)
     };
     if commit.request.topics.is_empty() {
-        return Ok(call.reply(&finish(Ok(Answer::OffsetCommit(Default::default())))));
+        return Ok(call.reply(&finish(Ok(Response::OffsetCommit(Default::default())))));
     }
     let client = client_of(&call);
-    let question = match begin_verification(broker, version, &transactional_id, &commit) {
-        Ok(question) => question,
+    let query = match begin_verification(broker, version, &transactional_id, &commit) {
+        Ok(query) => query,
         Err(code) => return Ok(call.reply(&finish(Err(code)))),
     };
-    let Verification::Due(question, guard) = question else {
-        let guard = (question == Verification::Open).then_some(None);
-        let asking = broker.groups.ask_in_transaction((client, version), commit, guard);
+    let Verification::Due(query, guard) = query else {
+        let guard = (query == Verification::Open).then_some(None);
+        let asking = broker.groups.commit_transactional_offsets((client, version), commit, guard);
         return Ok(answer(call, asking, finish));
     };
     call.forget_frame();
     let broker = Arc::clone(broker);
     Ok(Reply::Later(Box::pin(async move {
-        let said = broker.verifier.verify(&question).await;
+        let said = broker.verifier.verify(&query).await;
         let asking = match said.first().copied().unwrap_or(ErrorCode::NetworkException) {
-            ErrorCode::None => broker.groups.ask_in_transaction((client, version), commit, Some(Some(guard))),
+            ErrorCode::None => {
+                broker.groups.commit_transactional_offsets((client, version), commit, Some(Some(guard)))
+            }
             // Clients retry after this code without looking up the coordinator again.
-            ErrorCode::NetworkException => Asking::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
-            code => Asking::Now(Err(code)),
+            ErrorCode::NetworkException => PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
+            code => PendingOutcome::Now(Err(code)),
         };
         call.answer(&finish(asking.outcome().await))
     })))
 }
 
 /// Converts the request into an OffsetCommit for the valid partitions, and error responses for the others.
-fn take_apart(
+fn to_offset_commit(
     broker: &Arc<Broker>,
-    rights: &Rights,
+    authorization: &Authorization,
     request: TxnOffsetCommitRequest,
     version: i16,
 ) -> (Str, TransactionalCommit, Vec<OffsetCommitResponseTopic>) {
@@ -100,7 +102,7 @@ fn take_apart(
         } else {
             topic.topic_id = image.topic(&topic.name).map(|found| found.id).unwrap_or_default();
         }
-        split_commit(&image, (rights, by_id), topic, &mut known, &mut refused);
+        split_commit(&image, (authorization, by_id), topic, &mut known, &mut refused);
     }
     let commit = TransactionalCommit {
         producer_id: ProducerId(request.producer_id),
@@ -141,7 +143,7 @@ enum Verification {
     /// The transaction already has offsets in this partition.
     Open,
     /// The transaction coordinator must verify the partition.
-    Due(Question, VerificationGuard),
+    Due(VerificationQuery, VerificationGuard),
 }
 
 fn begin_verification(
@@ -153,17 +155,17 @@ fn begin_verification(
     if !is_group_id(&commit.request.group_id) {
         return Err(ErrorCode::InvalidGroupId);
     }
-    let understanding = Understanding::of_offset_commit(version);
-    if !understanding.adds() && !broker.core.config().verification.is_enabled {
+    let support = TransactionSupport::of_offset_commit(version);
+    if !support.adds() && !broker.core.config().verification.is_enabled {
         return Ok(Verification::Off);
     }
     let slot = broker.groups.slot_of(&commit.request.group_id)?;
     let TransactionalCommit { producer_id, producer_epoch, .. } = *commit;
-    let opening = Opening {
+    let opening = VerificationRequest {
         producer_id,
         epoch: producer_epoch,
         sequence: NO_SEQUENCE,
-        bumps_epoch: understanding.adds(),
+        bumps_epoch: support.adds(),
     };
     let guard = slot.partition.begin_verification(&opening, broker.core.clock.now_ms());
     let Some(guard) = guard.map_err(|error| code_for_clients(&error))? else {
@@ -171,8 +173,8 @@ fn begin_verification(
     };
     let partitions = vec![(Str::from_static(OFFSETS_TOPIC), slot.partition.id().partition)];
     let transactional_id = transactional_id.clone();
-    let question = Question { transactional_id, producer_id, producer_epoch, partitions, understanding };
-    Ok(Verification::Due(question, guard))
+    let query = VerificationQuery { transactional_id, producer_id, producer_epoch, partitions, support };
+    Ok(Verification::Due(query, guard))
 }
 
 fn respond(topics: Vec<OffsetCommitResponseTopic>, version: i16) -> TxnOffsetCommitResponse {

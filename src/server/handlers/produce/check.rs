@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-use klamm_record::{BatchHeader, Rewrite, Scratch, WalkRules, rewrite, walk};
+use klamm_record::{BatchHeader, Rewrite, Scratch, ValidationRules, rewrite, validate};
 use klamm_replication::Partition;
 
 use super::{counted, objections, schemas};
@@ -22,9 +22,9 @@ thread_local! {
 pub(super) struct Check<'a> {
     schema_check: &'a SchemaCheck,
     partition: &'a Partition,
-    rules: WalkRules,
+    rules: ValidationRules,
     /// For keys, then for values.
-    schemas_wanted: [bool; 2],
+    schema_validation: [bool; 2],
     delays_delivery: bool,
 }
 
@@ -38,13 +38,14 @@ impl<'a> Check<'a> {
         version: i16,
         now_ms: i64,
     ) -> Self {
-        let rules = WalkRules { zstd_allowed: version >= ZSTD_FROM, ..partition.walk_rules(now_ms) };
+        let rules =
+            ValidationRules { zstd_allowed: version >= ZSTD_FROM, ..partition.validation_rules(now_ms) };
         let config = partition.config();
         Self {
             schema_check,
             partition,
             rules,
-            schemas_wanted: config.schemas_wanted,
+            schema_validation: config.schema_validation,
             delays_delivery: config.delays_delivery,
         }
     }
@@ -56,14 +57,14 @@ impl<'a> Check<'a> {
     }
 
     fn with<'b>(&self, bytes: &'b [u8], scratch: &mut Scratch) -> Result<Checked<'b>, Failure> {
-        let walked = walk(bytes, &self.rules, scratch)?;
+        let walked = validate(bytes, &self.rules, scratch)?;
         let bytes = match walked.rewrite {
             Rewrite::None => Cow::Borrowed(&bytes[..walked.header.size()]),
             _ => Cow::Owned(rewrite(bytes, &walked, &self.rules, scratch)?),
         };
-        if self.schemas_wanted != [false; 2]
+        if self.schema_validation != [false; 2]
             && let Some(failure) =
-                schemas::check(self.schema_check, self.partition, self.schemas_wanted, &bytes, scratch)
+                schemas::check(self.schema_check, self.partition, self.schema_validation, &bytes, scratch)
         {
             return Err(failure);
         }

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_metadata::rights::{Allowed, Rights};
+use klamm_metadata::authorization::{Authorization, Authorized};
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::{
@@ -30,8 +30,8 @@ use klamm_protocol::single_batch::TOPIC_IDS_FROM;
 use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
 use klamm_record::BatchHeader;
 use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
-use klamm_security::rights::Operation;
-use klamm_storage::{AppendError, Opening, VerificationGuard};
+use klamm_security::authorization::Operation;
+use klamm_storage::{AppendError, VerificationGuard, VerificationRequest};
 use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
@@ -41,7 +41,7 @@ use crate::core::Absence;
 use crate::core::acknowledgement::until_safe;
 use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
-use crate::request::intake::{Place, Turn, Wait};
+use crate::request::intake::{PartitionKey, Turn, Wait};
 use crate::request::session::Session;
 
 /// The first version whose response names the current leader.
@@ -62,7 +62,7 @@ pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result
             if !job.is_unverified() {
                 return Ok(job.acknowledge(broker));
             }
-            session.intake.hold(job.places(|part| matches!(part.state, State::Unverified(_))))
+            session.intake.hold(job.partition_keys(|part| matches!(part.state, State::Unverified(_))))
         }
     };
     let broker = Arc::clone(broker);
@@ -110,13 +110,13 @@ struct Batch {
     partition: Arc<Partition>,
     bytes: Bytes,
     /// Set if the batch is transactional.
-    opening: Option<Opening>,
+    opening: Option<VerificationRequest>,
     guard: Option<VerificationGuard>,
 }
 
 impl Job {
     fn new(broker: &Arc<Broker>, call: Call, request: &ProduceRequest) -> Self {
-        let refused = refuse_whole(request, &call.rights);
+        let refused = refuse_whole(request, &call.authorization);
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
             acks: request.acks,
@@ -146,20 +146,20 @@ impl Job {
     }
 
     fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<Found, Failure> {
-        let (rights, partitions) = (&self.call.rights, data.partition_data.len());
+        let (authorization, partitions) = (&self.call.authorization, data.partition_data.len());
         let (here, name) = if self.call.version < TOPIC_IDS_FROM {
-            let name = rights.topic_with(Operation::Write, &data.name, partitions)?;
+            let name = authorization.topic_with(Operation::Write, &data.name, partitions)?;
             let here = broker.core.topic_by_name(name);
             let name = here.as_ref().map_or_else(|| data.name.detached(), |topic| topic.text.clone());
             (here, name)
         } else if let Some(topic) = broker.core.topic_by_id(data.topic_id) {
-            let topic = topic.for_client(rights, Operation::Write, partitions)?;
+            let topic = topic.for_client(authorization, Operation::Write, partitions)?;
             let name = topic.text.clone();
             (Some(topic), name)
         } else {
             let image = broker.core.image();
             let topic = image.topic_by_id(data.topic_id).ok_or(ErrorCode::UnknownTopicId)?;
-            rights.topic_with(Operation::Write, topic.name.as_str(), partitions)?;
+            authorization.topic_with(Operation::Write, topic.name.as_str(), partitions)?;
             (None, Str::from(topic.name.as_str()))
         };
         if is_internal(&name) && !self.call.from_admin_client {
@@ -199,7 +199,7 @@ impl Job {
     }
 
     /// The ordering keys of the `chosen` parts.
-    fn places(&self, chosen: impl Fn(&Part) -> bool) -> Vec<Place> {
+    fn partition_keys(&self, chosen: impl Fn(&Part) -> bool) -> Vec<PartitionKey> {
         let parts = self.parts.iter().filter(|part| chosen(part));
         parts.map(|part| place(&self.topics[part.topic], part.index)).collect()
     }
@@ -212,10 +212,10 @@ impl Job {
         }
         let wait = expected.then(|| {
             let broker = Arc::clone(broker);
-            let wait: Wait = Box::pin(async move { broker.core.partitions_made().await });
+            let wait: Wait = Box::pin(async move { broker.core.metadata_applied().await });
             wait
         });
-        session.intake.enter(self.places(|_| true), wait)
+        session.intake.enter(self.partition_keys(|_| true), wait)
     }
 
     async fn append_in_turn(mut self, broker: &Arc<Broker>, turn: Turn) -> Reply {
@@ -225,7 +225,7 @@ impl Job {
             if let State::Expected(batch) = &self.parts[at].state {
                 let (name, _) = &self.topics[self.parts[at].topic];
                 // Authorized when the request arrived.
-                let partition = broker.core.partition(Allowed::by_broker(name), self.parts[at].index);
+                let partition = broker.core.partition(Authorized::by_broker(name), self.parts[at].index);
                 self.parts[at].state = match partition {
                     Ok(partition) => self.walk(broker, &partition, batch),
                     Err(code) => State::Refused(code.into()),
@@ -361,7 +361,7 @@ impl From<LeaderHint> for LeaderIdAndEpoch {
 /// Counts a failed produce request, unless the leader has merely changed.
 fn counted(partition: &Partition, failure: Failure) -> Failure {
     if failure.code != ErrorCode::NotLeaderOrFollower {
-        partition.traffic().refused_batch();
+        partition.traffic().record_failed_produce();
     }
     failure
 }
@@ -389,7 +389,7 @@ fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State
 }
 
 /// The error for a request that is rejected as a whole.
-fn refuse_whole(request: &ProduceRequest, rights: &Rights) -> Option<Failure> {
+fn refuse_whole(request: &ProduceRequest, authorization: &Authorization) -> Option<Failure> {
     // The batch's own transactional flag decides, not the request's transactional id.
     let is_transactional = |data: &PartitionProduceData| match &data.records {
         Some(Records::Inline(batch)) => BatchHeader::parse(batch).is_ok_and(|it| it.is_transactional()),
@@ -400,7 +400,7 @@ fn refuse_whole(request: &ProduceRequest, rights: &Rights) -> Option<Failure> {
             let message = "the request has a transactional batch but no transactional id";
             return Some(Failure::new(ErrorCode::TransactionalIdAuthorizationFailed, message));
         };
-        if let Err(denied) = rights.transactional_id(Operation::Write, id) {
+        if let Err(denied) = authorization.transactional_id(Operation::Write, id) {
             return Some(denied.into());
         }
     }
@@ -415,7 +415,7 @@ fn is_internal(name: &str) -> bool {
 }
 
 /// A partition's ordering key within a connection.
-fn place(topic: &(Str, Uuid), index: i32) -> Place {
+fn place(topic: &(Str, Uuid), index: i32) -> PartitionKey {
     use std::hash::{DefaultHasher, Hash as _, Hasher as _};
     let mut hasher = DefaultHasher::new();
     (topic.0.as_str(), index).hash(&mut hasher);

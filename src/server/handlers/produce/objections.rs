@@ -1,14 +1,18 @@
 //! Per-record validation that goes beyond Kafka's rules.
 
 use klamm_protocol::ErrorCode;
-use klamm_record::{BatchRef, InflateLimits, NoTime, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch};
+use klamm_record::{
+    BatchRef, DecompressionLimits, InvalidNotBefore, RECORD_ERRORS_MAX, RecordError, RecordRef, Scratch,
+};
 
 use crate::core::error_map::Failure;
 
 /// For a topic with delayed delivery: rejects a batch in which a record has an unparsable delivery time, because it
 /// would be delivered too early.
 pub(super) fn check_delays(batch: &[u8], scratch: &mut Scratch) -> Option<Failure> {
-    check(batch, scratch, &NoTime, &|record| record.not_before_ms().err().map(|error| error.to_string()))
+    check(batch, scratch, &InvalidNotBefore, &|record| {
+        record.not_before_ms().err().map(|error| error.to_string())
+    })
 }
 
 /// Rejects a validated batch with `message` if `objection` finds fault with any record.
@@ -20,7 +24,7 @@ pub(super) fn check(
 ) -> Option<Failure> {
     let mut record_errors = Vec::new();
     // The batch has been validated, so it can be read.
-    let mut records = BatchRef::first(batch).ok()?.records(&InflateLimits::default(), scratch).ok()?;
+    let mut records = BatchRef::first(batch).ok()?.records(&DecompressionLimits::default(), scratch).ok()?;
     let mut index = 0;
     while let Some(Ok(record)) = records.next() {
         if record_errors.len() < RECORD_ERRORS_MAX

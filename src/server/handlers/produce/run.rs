@@ -13,7 +13,7 @@ use klamm_protocol::ApiKey;
 use klamm_protocol::single_batch::{Receipt, SingleBatch, TOPIC_IDS_FROM, Terms};
 use klamm_record::BatchHeader;
 use klamm_replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 use klamm_types::duration_of_ms;
 
 use super::check::Check;
@@ -40,7 +40,7 @@ struct Run {
 /// [`super::handle`] or another handler.
 pub fn serve(broker: &Arc<Broker>, session: &Session, mut frames: Frames<'_>) -> Option<Vec<Served>> {
     let first = read(frames.next()?)?;
-    if !session.is_unhindered() || !(-1..=1).contains(&first.terms.acks) {
+    if !session.allows_fast_path() || !(-1..=1).contains(&first.terms.acks) {
         return None;
     }
     let mut run = Run::begin(broker, session, &first.terms)?;
@@ -75,12 +75,12 @@ impl Run {
     /// Appends the batches in order. The first one that fails validation ends the run.
     fn take(&mut self, broker: &Broker, requests: &[SingleBatch<'_>]) {
         let mut call = Call::without_frame(ApiKey::Produce, self.terms.version, 0, &self.peer);
-        call.judge_by(broker.authorizer.as_ref(), || broker.core.controller.image());
+        call.authorize_with(broker.authorizer.as_ref(), || broker.core.controller.image());
         let now_ms = broker.core.clock.now_ms();
         let check = Check::new(&broker.schemas, &self.partition, self.terms.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
         let refusal = requests.iter().try_for_each(|request| {
-            call.rights.topic_with(Operation::Write, &self.topic.text, 1)?;
+            call.authorization.topic_with(Operation::Write, &self.topic.text, 1)?;
             batches.push(check.batch(request.batch)?.0);
             Ok::<_, Failure>(())
         });

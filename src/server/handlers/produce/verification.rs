@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::BatchHeader;
-use klamm_storage::Opening;
+use klamm_storage::VerificationRequest;
 use klamm_types::duration_of_ms;
 
 use super::{Batch, Job, State};
 use crate::broker::Broker;
 use crate::core::error_map::Failure;
-use crate::transactions::verifier::{Question, Understanding};
+use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
 
 impl Job {
     /// Whether any batch still needs verification.
@@ -40,15 +40,15 @@ impl Job {
 
     /// Verifies the unverified batches, and appends those that pass.
     pub(super) async fn verify(&mut self, broker: &Arc<Broker>) {
-        let understanding = Understanding::of_produce(self.call.version);
+        let support = TransactionSupport::of_produce(self.call.version);
         let config = broker.core.config();
         let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
         let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
-        while let Some((question, asked)) = self.begin_verification(broker, understanding) {
-            let codes = broker.verifier.verify(&question).await;
+        while let Some((query, asked)) = self.begin_verification(broker, support) {
+            let codes = broker.verifier.verify(&query).await;
             // The previous transaction is still completing. That is brief, so retry here and spare the producer a
             // resend.
-            if understanding.adds()
+            if support.adds()
                 && codes.contains(&ErrorCode::ConcurrentTransactions)
                 && broker.core.clock.elapsed() < deadline
             {
@@ -59,7 +59,7 @@ impl Job {
                 let part = &mut self.parts[at];
                 part.state = match std::mem::replace(&mut part.state, State::Refused(code.into())) {
                     State::Unverified(batch) if code == ErrorCode::None => State::Ready(batch),
-                    _ => State::Refused(refusal(code, understanding)),
+                    _ => State::Refused(refusal(code, support)),
                 };
             }
             break;
@@ -71,8 +71,8 @@ impl Job {
     fn begin_verification(
         &mut self,
         broker: &Broker,
-        understanding: Understanding,
-    ) -> Option<(Question, Vec<usize>)> {
+        support: TransactionSupport,
+    ) -> Option<(VerificationQuery, Vec<usize>)> {
         let now_ms = broker.core.clock.now_ms();
         let mut producer = None;
         let (mut partitions, mut asked) = (Vec::new(), Vec::new());
@@ -92,35 +92,35 @@ impl Job {
         }
         let (producer_id, producer_epoch) = producer?;
         let transactional_id = self.transactional_id.clone().unwrap_or_else(Str::empty);
-        let question = Question { transactional_id, producer_id, producer_epoch, partitions, understanding };
-        Some((question, asked))
+        let query = VerificationQuery { transactional_id, producer_id, producer_epoch, partitions, support };
+        Some((query, asked))
     }
 }
 
 /// The producer state to verify, if the batch is transactional.
-pub(super) fn opening(version: i16, header: &BatchHeader) -> Option<Opening> {
-    header.is_transactional().then(|| Opening {
+pub(super) fn opening(version: i16, header: &BatchHeader) -> Option<VerificationRequest> {
+    header.is_transactional().then(|| VerificationRequest {
         producer_id: header.producer_id,
         epoch: header.producer_epoch,
         sequence: header.base_sequence,
-        bumps_epoch: Understanding::of_produce(version).adds(),
+        bumps_epoch: TransactionSupport::of_produce(version).adds(),
     })
 }
 
 /// Whether transactional batches are verified at all.
 pub(super) fn is_due(broker: &Broker, version: i16) -> bool {
-    Understanding::of_produce(version).adds() || broker.core.config().verification.is_enabled
+    TransactionSupport::of_produce(version).adds() || broker.core.config().verification.is_enabled
 }
 
 /// The error for the producer. Old producers do not retry a Produce after coordinator errors, but they do after
 /// NOT_ENOUGH_REPLICAS.
-fn refusal(code: ErrorCode, understanding: Understanding) -> Failure {
+fn refusal(code: ErrorCode, support: TransactionSupport) -> Failure {
     let is_passing = match code {
         ErrorCode::NetworkException
         | ErrorCode::CoordinatorLoadInProgress
         | ErrorCode::CoordinatorNotAvailable
         | ErrorCode::NotCoordinator => true,
-        ErrorCode::ConcurrentTransactions => !understanding.adds(),
+        ErrorCode::ConcurrentTransactions => !support.adds(),
         _ => false,
     };
     let told = if is_passing { ErrorCode::NotEnoughReplicas } else { code };

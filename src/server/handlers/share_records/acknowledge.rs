@@ -10,14 +10,14 @@ use klamm_protocol::messages::share_acknowledge_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode, uncounted};
 
-use super::{Outcomes, Said, code_and_message, hint, identify, settle};
+use super::{Outcomes, PartitionAcknowledgements, code_and_message, hint, identify, settle};
 use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
 use crate::request::call::Call;
-use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, Shares, Turn};
+use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, SessionRequest, SharePartitionManager};
 
 /// Applies acknowledgements, and responds once they are persisted.
-pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn acknowledge(shares: &Arc<SharePartitionManager>, mut call: Call) -> Result<Reply, DecodeError> {
     let request: ShareAcknowledgeRequest = call.decode()?;
     let turn = match begin(shares, &call, &request) {
         Ok(turn) => turn,
@@ -30,7 +30,7 @@ pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, Decode
             }));
         }
     };
-    let settled = settle(shares, &call, (&turn, request.share_session_epoch), said_in(&request));
+    let settled = settle(shares, &call, (&turn, request.share_session_epoch), acknowledgements_of(&request));
     call.forget_frame();
     let shares = Arc::clone(shares);
     Ok(Reply::Later(Box::pin(async move {
@@ -39,7 +39,11 @@ pub fn acknowledge(shares: &Arc<Shares>, mut call: Call) -> Result<Reply, Decode
     })))
 }
 
-fn begin(shares: &Shares, call: &Call, request: &ShareAcknowledgeRequest) -> Result<Turn, Failure> {
+fn begin(
+    shares: &SharePartitionManager,
+    call: &Call,
+    request: &ShareAcknowledgeRequest,
+) -> Result<SessionRequest, Failure> {
     let who = identify(shares, call, request.group_id.as_deref(), request.member_id.as_deref())?;
     if request.share_session_epoch == OPENING_EPOCH {
         return Err(Failure::new(
@@ -53,10 +57,10 @@ fn begin(shares: &Shares, call: &Call, request: &ShareAcknowledgeRequest) -> Res
     Ok(turn)
 }
 
-fn said_in(request: &ShareAcknowledgeRequest) -> Vec<Said> {
-    let mut said = Vec::new();
+fn acknowledgements_of(request: &ShareAcknowledgeRequest) -> Vec<PartitionAcknowledgements> {
+    let mut acknowledgements = Vec::new();
     for topic in &request.topics {
-        said.extend(topic.partitions.iter().map(|partition| {
+        acknowledgements.extend(topic.partitions.iter().map(|partition| {
             let batches = partition.acknowledgement_batches.iter();
             let batches = batches.map(|it| (it.first_offset, it.last_offset, &it.acknowledge_types[..]));
             (
@@ -65,10 +69,15 @@ fn said_in(request: &ShareAcknowledgeRequest) -> Vec<Said> {
             )
         }));
     }
-    said
+    acknowledgements
 }
 
-fn response(shares: &Shares, call: &Call, turn: &Turn, outcomes: Outcomes) -> ShareAcknowledgeResponse {
+fn response(
+    shares: &SharePartitionManager,
+    call: &Call,
+    turn: &SessionRequest,
+    outcomes: Outcomes,
+) -> ShareAcknowledgeResponse {
     let mut responses: Vec<ShareAcknowledgeTopicResponse> = Vec::new();
     let mut hints = LeaderHints::default();
     for (id @ (topic_id, partition_index), outcome) in outcomes {

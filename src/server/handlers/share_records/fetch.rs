@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_coordinator::share::{Acknowledgement, Acquired, Wanted};
+use klamm_coordinator::share::{Acknowledgement, AcquireRequest, Acquired};
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_protocol::messages::share_fetch_response::{
@@ -20,28 +20,35 @@ use klamm_replication::Waiter;
 use klamm_storage::Region;
 use klamm_types::duration_of_ms;
 
-use super::{Outcomes, Said, code_and_message, find, hint, identify, invalid, settle};
+use super::{Outcomes, PartitionAcknowledgements, code_and_message, find, hint, identify, invalid, settle};
 use crate::access::client_quotas::Charge;
 use crate::core::error_map::Failure;
 use crate::handlers::leader_hints::LeaderHints;
 use crate::request::call::Call;
 use crate::request::session::Session;
-use crate::share::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, Room, ShareSlot, Shares, Turn};
+use crate::share::{
+    CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ResponseSpace, SessionRequest, SharePartitionManager,
+    ShareSlot,
+};
 
 /// The acquire mode in which a member takes no more than `max_records` (KIP-1206).
 const RECORD_LIMIT: i8 = 1;
 
-pub fn fetch(shares: &Arc<Shares>, session: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
+pub fn fetch(
+    shares: &Arc<SharePartitionManager>,
+    session: &mut Session,
+    mut call: Call,
+) -> Result<Reply, DecodeError> {
     let request: ShareFetchRequest = call.decode()?;
     call.forget_frame();
     let shares = Arc::clone(shares);
     let deadline = shares.core.clock.elapsed() + duration_of_ms(request.max_wait_ms);
-    let said = said_in(&request);
-    let mut fetch = match Fetch::begin(&shares, session, &call, &request, !said.is_empty()) {
+    let acknowledgements = acknowledgements_of(&request);
+    let mut fetch = match Fetch::begin(&shares, session, &call, &request, !acknowledgements.is_empty()) {
         Ok(fetch) => fetch,
         Err(failure) => return Ok(Reply::Later(Box::pin(refuse(shares, call, failure, deadline)))),
     };
-    let settled = settle(&shares, &call, (&fetch.turn, request.share_session_epoch), said);
+    let settled = settle(&shares, &call, (&fetch.turn, request.share_session_epoch), acknowledgements);
     Ok(Reply::Later(Box::pin(async move {
         let acknowledged = settled.await;
         fetch.wait_for_records(&shares, deadline).await;
@@ -49,7 +56,12 @@ pub fn fetch(shares: &Arc<Shares>, session: &mut Session, mut call: Call) -> Res
     })))
 }
 
-async fn refuse(shares: Arc<Shares>, call: Call, failure: Failure, deadline: Duration) -> Answer {
+async fn refuse(
+    shares: Arc<SharePartitionManager>,
+    call: Call,
+    failure: Failure,
+    deadline: Duration,
+) -> Answer {
     if failure.code == ErrorCode::ShareSessionLimitReached {
         // Clients retry immediately, so delay the response.
         tokio::select! {
@@ -61,29 +73,29 @@ async fn refuse(shares: Arc<Shares>, call: Call, failure: Failure, deadline: Dur
     call.answer(&ShareFetchResponse { error_code, error_message, ..Default::default() })
 }
 
-fn said_in(request: &ShareFetchRequest) -> Vec<Said> {
-    let mut said = Vec::new();
+fn acknowledgements_of(request: &ShareFetchRequest) -> Vec<PartitionAcknowledgements> {
+    let mut acknowledgements = Vec::new();
     for topic in &request.topics {
         for partition in topic.partitions.iter().filter(|it| !it.acknowledgement_batches.is_empty()) {
             let batches = partition.acknowledgement_batches.iter();
             let batches = batches.map(|it| (it.first_offset, it.last_offset, &it.acknowledge_types[..]));
-            said.push((
+            acknowledgements.push((
                 (topic.topic_id, partition.partition_index),
                 Acknowledgement::parse(batches, request.is_renew_ack),
             ));
         }
     }
-    said
+    acknowledgements
 }
 
 /// One request whose partitions have been looked up.
 struct Fetch {
-    turn: Turn,
+    turn: SessionRequest,
     /// The share partitions that may have records, in the order to try them.
     slots: Vec<(PartitionId, Arc<ShareSlot>)>,
     /// The partitions to include in the response.
     parts: BTreeMap<PartitionId, Part>,
-    room: Room,
+    room: ResponseSpace,
     min_bytes: usize,
     records_max: i64,
     batch_size: i64,
@@ -100,7 +112,7 @@ struct Part {
 
 impl Fetch {
     fn begin(
-        shares: &Arc<Shares>,
+        shares: &Arc<SharePartitionManager>,
         session: &mut Session,
         call: &Call,
         request: &ShareFetchRequest,
@@ -127,7 +139,7 @@ impl Fetch {
             turn: shares.turn(who, epoch)?,
             slots: Vec::new(),
             parts: BTreeMap::new(),
-            room: Room { bytes, is_empty: true },
+            room: ResponseSpace { bytes, is_empty: true },
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes),
             records_max: request.max_records.into(),
             batch_size: request.batch_size.into(),
@@ -141,7 +153,7 @@ impl Fetch {
 
     fn find_partitions(
         &mut self,
-        shares: &Arc<Shares>,
+        shares: &Arc<SharePartitionManager>,
         call: &Call,
         request: &ShareFetchRequest,
     ) -> Result<(), Failure> {
@@ -172,7 +184,7 @@ impl Fetch {
         Ok(())
     }
 
-    async fn wait_for_records(&mut self, shares: &Shares, deadline: Duration) {
+    async fn wait_for_records(&mut self, shares: &SharePartitionManager, deadline: Duration) {
         let mut waiter = None;
         while !self.slots.is_empty() && self.records_max > 0 {
             let now = shares.core.clock.elapsed();
@@ -215,7 +227,7 @@ impl Fetch {
             if self.records_max <= 0 {
                 return true;
             }
-            let wanted = Wanted { member, records_max: self.records_max, batch_size, is_strict };
+            let wanted = AcquireRequest { member, records_max: self.records_max, batch_size, is_strict };
             match slot.acquire(&self.turn, wanted, self.room) {
                 Ok((acquisition, _)) if acquisition.records.is_empty() => {
                     again_after_ms = again_after_ms.into_iter().chain(acquisition.again_after_ms).min();
@@ -236,7 +248,7 @@ impl Fetch {
         again_after_ms.map(|after_ms| Duration::from_millis(after_ms.unsigned_abs()))
     }
 
-    fn answer(mut self, shares: &Shares, call: &Call, acknowledged: Outcomes) -> Answer {
+    fn answer(mut self, shares: &SharePartitionManager, call: &Call, acknowledged: Outcomes) -> Answer {
         for (id, outcome) in acknowledged {
             self.parts.entry(id).or_default().acknowledge_failure = outcome.err();
         }

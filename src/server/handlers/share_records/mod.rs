@@ -12,39 +12,40 @@ use std::sync::Arc;
 pub use acknowledge::acknowledge;
 pub use fetch::fetch;
 use klamm_coordinator::share::{AcknowledgeError, Acknowledgement};
-use klamm_metadata::rights::AllowedGroup;
+use klamm_metadata::authorization::AuthorizedGroup;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_security::rights::Operation;
+use klamm_security::authorization::Operation;
 
 use super::leader_hints::{LeaderHint, LeaderHints};
 use crate::core::error_map::Failure;
 use crate::request::call::Call;
 use crate::share::{
-    CLOSING_EPOCH, PartitionId, Receipt, SWITCHED_OFF, ShareSlot, Shares, Turn, is_switched_on,
+    CLOSING_EPOCH, DISABLED_MESSAGE, PartitionId, Receipt, SessionRequest, SharePartitionManager, ShareSlot,
+    is_enabled,
 };
 
 /// The length of a UUID as text.
 const MEMBER_ID_MAX: usize = 36;
 
 /// A request's acknowledgements for one partition.
-type Said = (PartitionId, Result<Vec<Acknowledgement>, AcknowledgeError>);
+type PartitionAcknowledgements = (PartitionId, Result<Vec<Acknowledgement>, AcknowledgeError>);
 
 /// The results of the acknowledgements, by partition.
 type Outcomes = BTreeMap<PartitionId, Result<(), Failure>>;
 
 /// Validates the group id and member id, and authorizes the group.
 fn identify<'a>(
-    shares: &Shares,
+    shares: &SharePartitionManager,
     call: &Call,
     group: Option<&'a str>,
     member: Option<&'a str>,
-) -> Result<(AllowedGroup<'a>, &'a str), Failure> {
-    if !is_switched_on(&shares.core) {
-        return Err(Failure::new(ErrorCode::UnsupportedVersion, SWITCHED_OFF));
+) -> Result<(AuthorizedGroup<'a>, &'a str), Failure> {
+    if !is_enabled(&shares.core) {
+        return Err(Failure::new(ErrorCode::UnsupportedVersion, DISABLED_MESSAGE));
     }
     let group =
         group.filter(|group| !group.is_empty()).ok_or_else(|| invalid("the request has no group id"))?;
-    let group = call.rights.group(Operation::Read, group)?;
+    let group = call.authorization.group(Operation::Read, group)?;
     let member = member.filter(|member| (1..=MEMBER_ID_MAX).contains(&member.len()));
     Ok((group, member.ok_or_else(|| invalid("the member id must have 1 to 36 characters"))?))
 }
@@ -55,15 +56,15 @@ fn invalid(message: &str) -> Failure {
 
 /// The group's share partition, if the client is authorized to read the topic.
 fn find(
-    shares: &Arc<Shares>,
+    shares: &Arc<SharePartitionManager>,
     call: &Call,
-    turn: &Turn,
+    turn: &SessionRequest,
     (topic_id, index): PartitionId,
 ) -> Result<Arc<ShareSlot>, Failure> {
     let image = shares.core.image();
     let topic = image.topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     // No message: an unauthorized client must not learn the topic's name.
-    let topic = call.rights.topic(Operation::Read, topic.name.as_str()).map_err(ErrorCode::from)?;
+    let topic = call.authorization.topic(Operation::Read, topic.name.as_str()).map_err(ErrorCode::from)?;
     let partition = shares.core.partition(topic, index)?;
     if partition.topic_id() != topic_id {
         return Err(ErrorCode::NotLeaderOrFollower.into());
@@ -74,17 +75,25 @@ fn find(
 /// Applies a request's acknowledgements immediately, and closes the session at the final epoch. The future resolves
 /// when they are persisted.
 fn settle(
-    shares: &Arc<Shares>,
+    shares: &Arc<SharePartitionManager>,
     call: &Call,
-    (turn, epoch): (&Turn, i32),
-    said: Vec<Said>,
+    (turn, epoch): (&SessionRequest, i32),
+    acknowledgements: Vec<PartitionAcknowledgements>,
 ) -> impl Future<Output = Outcomes> + Send + use<> {
-    let take = |(id, said): Said| -> Result<Receipt, Failure> {
-        let said = said.map_err(|error| Failure::new(error.code(), error.to_string()))?;
+    let take = |(id, acknowledgements): PartitionAcknowledgements| -> Result<Receipt, Failure> {
+        let acknowledgements =
+            acknowledgements.map_err(|error| Failure::new(error.code(), error.to_string()))?;
         let slot = find(shares, call, turn, id)?;
-        if said.is_empty() { Ok(Receipt::default()) } else { slot.acknowledge(turn, &said) }
+        if acknowledgements.is_empty() {
+            Ok(Receipt::default())
+        } else {
+            slot.acknowledge(turn, &acknowledgements)
+        }
     };
-    let receipts: Vec<_> = said.into_iter().map(|said| (said.0, take(said))).collect();
+    let receipts: Vec<_> = acknowledgements
+        .into_iter()
+        .map(|acknowledgements| (acknowledgements.0, take(acknowledgements)))
+        .collect();
     let closing = (epoch == CLOSING_EPOCH).then(|| shares.close(turn));
     async move {
         let mut outcomes = Outcomes::new();
@@ -110,7 +119,12 @@ fn code_and_message(failure: Option<Failure>) -> (i16, Option<Str>) {
 }
 
 /// The current leader, if one of `codes` is NOT_LEADER_OR_FOLLOWER. Otherwise zeros, as in Kafka.
-fn hint(shares: &Shares, hints: &mut LeaderHints, id: PartitionId, codes: &[i16]) -> LeaderHint {
+fn hint(
+    shares: &SharePartitionManager,
+    hints: &mut LeaderHints,
+    id: PartitionId,
+    codes: &[i16],
+) -> LeaderHint {
     match codes.iter().find(|code| **code == ErrorCode::NotLeaderOrFollower.code()) {
         Some(code) => hints.look_up_by_id(&shares.core, id, *code),
         None => LeaderHint { leader: 0, epoch: 0 },

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::Done;
+use super::RepairAction;
 use crate::disk::{Access, Disk, DiskFile, replace_file};
 use crate::fillers::fillers;
 use crate::kept::{copy, save_range, suffixed};
-use crate::place::{Suffix, file_name};
+use crate::log_files::{Suffix, file_name};
 use crate::verify::finding::{Finding, Remedy};
 
 /// The position of the leader epoch in a batch.
@@ -31,7 +31,7 @@ pub(super) fn repair_log(
     path: &Path,
     findings: &[&Finding],
     epochs: &[(LeaderEpoch, Offset)],
-) -> io::Result<Vec<Done>> {
+) -> io::Result<Vec<RepairAction>> {
     let file = disk.open(path, Access::Write)?;
     let mut done = Vec::new();
     let mut holes = Vec::new();
@@ -40,11 +40,17 @@ pub(super) fn repair_log(
         match finding.remedy {
             Remedy::SetBaseOffset(offset) => {
                 file.write_at(&mut [IoSlice::new(&offset.0.to_be_bytes())], position)?;
-                done.push(Done::new(path, format!("position {position}: base offset set to {offset}")));
+                done.push(RepairAction::new(
+                    path,
+                    format!("position {position}: base offset set to {offset}"),
+                ));
             }
             Remedy::SetLeaderEpoch(epoch) => {
                 file.write_at(&mut [IoSlice::new(&epoch.0.to_be_bytes())], position + LEADER_EPOCH_AT)?;
-                done.push(Done::new(path, format!("position {position}: leader epoch set to {epoch}")));
+                done.push(RepairAction::new(
+                    path,
+                    format!("position {position}: leader epoch set to {epoch}"),
+                ));
             }
             Remedy::RemoveRange { end, first, last } => {
                 holes.push(Hole { start: position, end, first, last })
@@ -69,7 +75,7 @@ pub(super) fn repair_log(
             format!("; an empty batch holds offsets {} to {}", hole.first, hole.last)
         };
         let what = format!("position {}: {count} bytes moved to {}{filler_note}", hole.start, kept.display());
-        done.push(Done::new(path, what));
+        done.push(RepairAction::new(path, what));
     }
     match holes.as_slice() {
         [] => {}
@@ -106,32 +112,35 @@ fn rewrite(
     fresh.sync()?;
     remove_indexes(disk, path)?;
     disk.rename(&fresh_path, path)?;
-    sync_folder(disk, path)
+    sync_dir(disk, path)
 }
 
 /// Creates a segment of empty batches for the lost offsets `first` to `last`, unless a non-empty file has that name.
 pub(super) fn fill(
     disk: &dyn Disk,
-    folder: &Path,
+    dir: &Path,
     (first, last): (Offset, Offset),
     epochs: &[(LeaderEpoch, Offset)],
-) -> io::Result<Option<Done>> {
-    let path = folder.join(file_name(first, Suffix::Log));
+) -> io::Result<Option<RepairAction>> {
+    let path = dir.join(file_name(first, Suffix::Log));
     if disk.stat(&path)?.is_some_and(|stat| stat.len > 0) {
         return Ok(None);
     }
     remove_indexes(disk, &path)?;
     replace_file(disk, &path, &fillers(first, last, epochs).concat())?;
-    Ok(Some(Done::new(path, format!("offsets {first} to {last} are lost; an empty batch holds them"))))
+    Ok(Some(RepairAction::new(
+        path,
+        format!("offsets {first} to {last} are lost; an empty batch holds them"),
+    )))
 }
 
 fn remove_indexes(disk: &dyn Disk, log: &Path) -> io::Result<()> {
     for extension in ["index", "timeindex"] {
         disk.remove_file(&log.with_extension(extension))?;
     }
-    sync_folder(disk, log)
+    sync_dir(disk, log)
 }
 
-fn sync_folder(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), |folder| disk.sync_dir(folder))
+fn sync_dir(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))
 }

@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use klamm_types::{Offset, TopicPartition};
 
-use super::facts::{Facts, Known};
 use super::finding::{Finding, Remedy};
+use super::info::{DirectoryInfo, KnownMetadata};
 use super::log::LogOutcome;
 use super::text;
 use crate::METADATA_TOPIC;
@@ -33,77 +33,80 @@ use crate::checkpoint::{
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
 use crate::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
-use crate::log::{Log, LogHome};
+use crate::log::{Log, LogDirContext};
 use crate::options::LogOptions;
-use crate::reader::{FolderKind, PartitionFolder};
+use crate::reader::{DirKind, PartitionDir};
 use crate::recovery::OpenHints;
 
 /// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Done {
+pub struct RepairAction {
     pub file: PathBuf,
     pub what: String,
 }
 
-impl Done {
+impl RepairAction {
     fn new(file: impl Into<PathBuf>, what: impl Into<String>) -> Self {
         Self { file: file.into(), what: what.into() }
     }
 }
 
 /// Repairs one partition as far as its findings allow. The directory must be named like a partition.
-pub fn mend_folder(
+pub fn repair_partition(
     disk: &Arc<dyn Disk>,
-    folder: &Path,
+    dir: &Path,
     findings: &[&Finding],
     log: &LogOutcome,
-    facts: Option<&Facts>,
+    info: Option<&DirectoryInfo>,
     now_ms: i64,
-) -> Result<Vec<Done>, StorageError> {
-    let Some(PartitionFolder { partition, .. }) = PartitionFolder::parse(folder) else {
+) -> Result<Vec<RepairAction>, StorageError> {
+    let Some(PartitionDir { partition, .. }) = PartitionDir::parse(dir) else {
         return Ok(Vec::new());
     };
     if findings.iter().any(|finding| finding.remedy.blocks_repair()) || log.is_unrepairable() {
         return Ok(Vec::new());
     }
-    let done = repair_files(&**disk, folder, findings);
-    let mut done = done.map_err(StorageError::io("repair", folder))?;
+    let done = repair_files(&**disk, dir, findings);
+    let mut done = done.map_err(StorageError::io("repair", dir))?;
     let hints = OpenHints {
         clean: false,
         recovery_point: Offset::ZERO,
         log_start_offset: (log.start > log.first_base.unwrap_or(log.start)).then_some(log.start),
-        high_watermark: facts.and_then(|facts| facts.high_watermarks.as_ref()?.get(&partition).copied()),
-        cleaner_point: facts.and_then(|facts| facts.cleaned.as_ref()?.get(&partition).copied()),
+        high_watermark: info.and_then(|info| info.high_watermarks.as_ref()?.get(&partition).copied()),
+        cleaner_point: info.and_then(|info| info.cleaned.as_ref()?.get(&partition).copied()),
         topic_id: None,
     };
     // Expiring producers is left to a running broker. `compact` makes recovery accept gaps between segments, because
     // the batches after a gap are intact.
     let options = LogOptions { producer_id_expiration_ms: i64::MAX, compact: true, ..LogOptions::default() };
-    let home = LogHome::new(Arc::clone(disk));
-    let (mut opened, recovered) = Log::open(&home, folder, partition, options, hints, now_ms)?;
+    let context = LogDirContext::new(Arc::clone(disk));
+    let (mut opened, recovered) = Log::open(&context, dir, partition, options, hints, now_ms)?;
     opened.close_clean()?;
     let what = format!(
         "recovered up to offset {}: {} segments checked, their indexes rebuilt",
         opened.log_end_offset(),
         recovered.segments_checked
     );
-    done.push(Done::new(folder, what));
+    done.push(RepairAction::new(dir, what));
     if let Some(fault) = recovered.fault {
-        done.push(Done::new(folder, format!("{} bytes removed from the end: {fault}", recovered.bytes_cut)));
+        done.push(RepairAction::new(
+            dir,
+            format!("{} bytes removed from the end: {fault}", recovered.bytes_truncated),
+        ));
     }
     Ok(done)
 }
 
 /// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
-fn repair_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Result<Vec<Done>> {
+fn repair_files(disk: &dyn Disk, dir: &Path, findings: &[&Finding]) -> io::Result<Vec<RepairAction>> {
     let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
         findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
-    let epochs = read_small(disk, &folder.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
+    let epochs = read_small(disk, &dir.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
     let epochs = text::epochs(&epochs).value.unwrap_or_default();
     let mut logs: BTreeMap<&Path, Vec<&Finding>> = BTreeMap::new();
     for finding in &findings {
         let is_log = finding.file.extension().is_some_and(|extension| extension == "log");
-        if is_log && finding.position.is_some() && finding.remedy.mends() {
+        if is_log && finding.position.is_some() && finding.remedy.is_repairable() {
             logs.entry(&finding.file).or_default().push(finding);
         }
     }
@@ -114,14 +117,18 @@ fn repair_files(disk: &dyn Disk, folder: &Path, findings: &[&Finding]) -> io::Re
     done.extend(replace_small_files(disk, &findings)?);
     for gap in gaps {
         if let Remedy::Fill { first, last } = gap.remedy {
-            done.extend(edits::fill(disk, folder, (first, last), &epochs)?);
+            done.extend(edits::fill(disk, dir, (first, last), &epochs)?);
         }
     }
     Ok(done)
 }
 
 /// Repairs `meta.properties` and `bootstrap.checkpoint`.
-pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Result<Vec<Done>, StorageError> {
+pub fn repair_directory_files(
+    disk: &dyn Disk,
+    directory: &Path,
+    findings: &[Finding],
+) -> Result<Vec<RepairAction>, StorageError> {
     let is_own = |finding: &&Finding| {
         finding.file.parent() == Some(directory)
             && matches!(finding.remedy, Remedy::RenameToKept(_) | Remedy::WriteProperties(_))
@@ -131,7 +138,7 @@ pub fn mend_own(disk: &dyn Disk, directory: &Path, findings: &[Finding]) -> Resu
 }
 
 /// Renames corrupt small files to `.kept`. Recovery recreates them, except for the ids, which are written here.
-fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<Done>> {
+fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<RepairAction>> {
     let mut done = Vec::new();
     let mut seen = BTreeSet::new();
     for finding in findings.iter().filter(|finding| seen.insert(&finding.file)) {
@@ -142,22 +149,22 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
                     Some(kept) => format!("rebuilt from the log; the old one is {}", kept.display()),
                     None => "rebuilt from the log".to_owned(),
                 };
-                done.push(Done::new(&**path, what));
+                done.push(RepairAction::new(&**path, what));
             }
             Remedy::RenameToKept(_) => {
                 if let Some(kept) = rename_to_kept(disk, path)? {
-                    done.push(Done::new(&**path, format!("moved to {}", kept.display())));
+                    done.push(RepairAction::new(&**path, format!("moved to {}", kept.display())));
                 }
             }
             Remedy::WriteProperties(properties) => {
                 rename_to_kept(disk, path)?;
                 replace_file(disk, path, &properties.render())?;
-                done.push(Done::new(&**path, "rewritten from the metadata log"));
+                done.push(RepairAction::new(&**path, "rewritten from the metadata log"));
             }
             Remedy::WriteTopicId(id) => {
                 rename_to_kept(disk, path)?;
                 replace_file(disk, path, &render_partition_metadata(*id))?;
-                done.push(Done::new(&**path, format!("topic id {id} written")));
+                done.push(RepairAction::new(&**path, format!("topic id {id} written")));
             }
             _ => {}
         }
@@ -167,23 +174,23 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
 
 /// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs. Repaired logs, and all logs
 /// of a clean directory, are flushed up to their end offsets.
-pub fn mend_checkpoints(
+pub fn repair_checkpoints(
     disk: &dyn Disk,
-    facts: &Facts,
+    info: &DirectoryInfo,
     was_clean: bool,
     findings: &[Finding],
     logs: &[LogOutcome],
     repaired: &BTreeSet<PathBuf>,
-    known: Option<&Known>,
-) -> Result<Vec<Done>, StorageError> {
+    known: Option<&KnownMetadata>,
+) -> Result<Vec<RepairAction>, StorageError> {
     let current: Vec<(&TopicPartition, &LogOutcome)> = logs
         .iter()
-        .filter(|log| log.kind == FolderKind::Current)
+        .filter(|log| log.kind == DirKind::Current)
         .filter_map(|log| Some((log.partition.as_ref()?, log)))
         .filter(|(partition, _)| partition.topic.as_str() != METADATA_TOPIC)
         .collect();
     type Entry<'a> = &'a dyn Fn(&TopicPartition, &LogOutcome, Option<Offset>) -> Option<Offset>;
-    let is_flushed = |log: &LogOutcome| was_clean || repaired.contains(&log.folder);
+    let is_flushed = |log: &LogOutcome| was_clean || repaired.contains(&log.dir);
     let recovery_point = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
         if is_flushed(log) { Some(log.end) } else { old.map(|old| old.min(log.end)) }
     };
@@ -207,15 +214,15 @@ pub fn mend_checkpoints(
     };
     let cleaned =
         |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| old.filter(|old| *old <= log.end);
-    let files: [(&str, &super::facts::Offsets, Entry<'_>); 4] = [
-        (RECOVERY_POINT_FILE, &facts.recovery_points, &recovery_point),
-        (HIGH_WATERMARK_FILE, &facts.high_watermarks, &high_watermark),
-        (LOG_START_OFFSET_FILE, &facts.log_starts, &log_start),
-        (CLEANER_OFFSET_FILE, &facts.cleaned, &cleaned),
+    let files: [(&str, &super::info::Offsets, Entry<'_>); 4] = [
+        (RECOVERY_POINT_FILE, &info.recovery_points, &recovery_point),
+        (HIGH_WATERMARK_FILE, &info.high_watermarks, &high_watermark),
+        (LOG_START_OFFSET_FILE, &info.log_starts, &log_start),
+        (CLEANER_OFFSET_FILE, &info.cleaned, &cleaned),
     ];
     let mut done = Vec::new();
     for (name, old, entry) in files {
-        let path = facts.path().join(name);
+        let path = info.path().join(name);
         let old = old.clone().unwrap_or_default();
         let mut fresh: BTreeMap<&TopicPartition, Offset> = current
             .iter()
@@ -237,7 +244,7 @@ pub fn mend_checkpoints(
 }
 
 /// Replaces a checkpoint, and saves the old one as a `.kept` file.
-fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Done, StorageError> {
+fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<RepairAction, StorageError> {
     let mut what = "rewritten".to_owned();
     if let Some(old) = read_small(disk, path).map_err(StorageError::io("read", path))? {
         let kept = suffixed(path, KEPT_SUFFIX);
@@ -245,5 +252,5 @@ fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Done
         what = format!("rewritten; the old one is {}", kept.display());
     }
     replace_file(disk, path, bytes).map_err(StorageError::io("replace", path))?;
-    Ok(Done::new(path, what))
+    Ok(RepairAction::new(path, what))
 }

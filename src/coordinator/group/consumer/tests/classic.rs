@@ -13,7 +13,7 @@ use klamm_protocol::{Decoder, ErrorCode, Message, Str};
 
 use super::consumers::{Partition, assignment_bytes, assignment_of, join_request};
 use super::fixture::{Fixture, GROUP};
-use crate::{Answer, Request, Token};
+use crate::{Request, Response, Token};
 
 #[derive(Debug, Clone)]
 enum Phase {
@@ -54,7 +54,7 @@ impl Classic {
         match &self.phase {
             Phase::Joins => self.join(fixture, loses),
             Phase::WaitsToJoin(token) => {
-                if let Some(Answer::JoinGroup(response)) = late_response(fixture, *token) {
+                if let Some(Response::JoinGroup(response)) = late_response(fixture, *token) {
                     self.on_join_response(fixture, &response);
                 }
             }
@@ -63,7 +63,7 @@ impl Classic {
                 self.sync(fixture, given, loses);
             }
             Phase::WaitsToSync(token) => {
-                if let Some(Answer::SyncGroup(response)) = late_response(fixture, *token) {
+                if let Some(Response::SyncGroup(response)) = late_response(fixture, *token) {
                     self.on_sync_response(fixture, &response);
                 }
             }
@@ -115,7 +115,7 @@ impl Classic {
         let (token, answer) = fixture.send(9, Request::JoinGroup(request));
         match answer {
             _ if loses => {}
-            Some(Answer::JoinGroup(response)) => self.on_join_response(fixture, &response),
+            Some(Response::JoinGroup(response)) => self.on_join_response(fixture, &response),
             _ => self.phase = Phase::WaitsToJoin(token),
         }
     }
@@ -182,7 +182,7 @@ impl Classic {
         let (token, answer) = fixture.send(5, Request::SyncGroup(request));
         match answer {
             _ if loses => {}
-            Some(Answer::SyncGroup(response)) => self.on_sync_response(fixture, &response),
+            Some(Response::SyncGroup(response)) => self.on_sync_response(fixture, &response),
             _ => self.phase = Phase::WaitsToSync(token),
         }
     }
@@ -208,10 +208,10 @@ impl Classic {
         };
         match fixture.send(4, Request::Heartbeat(request)).1 {
             _ if loses => {}
-            Some(Answer::Heartbeat(response)) if response.error_code != 0 => {
+            Some(Response::Heartbeat(response)) if response.error_code != 0 => {
                 self.on_error(response.error_code);
             }
-            Some(Answer::Heartbeat(_)) => {}
+            Some(Response::Heartbeat(_)) => {}
             other => panic!("{other:?}"),
         }
     }
@@ -234,7 +234,7 @@ impl Classic {
     }
 }
 
-fn late_response(fixture: &mut Fixture, token: Token) -> Option<Answer> {
+fn late_response(fixture: &mut Fixture, token: Token) -> Option<Response> {
     let at = fixture.late_responses.iter().position(|(of, _)| *of == token)?;
     Some(fixture.late_responses.swap_remove(at).1)
 }

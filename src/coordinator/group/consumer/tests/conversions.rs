@@ -14,11 +14,11 @@ use super::consumers::{assignment_bytes, assignment_of, join_request};
 use super::fixture::{Fixture, GROUP};
 use super::protocol::{describe, join, request};
 use crate::group::Group;
-use crate::{Answer, ClassicState, Request};
+use crate::{ClassicState, Request, Response};
 
 fn joined(fixture: &mut Fixture, request: JoinGroupRequest) -> JoinGroupResponse {
     match fixture.send(9, Request::JoinGroup(request)).1 {
-        Some(Answer::JoinGroup(response)) => response,
+        Some(Response::JoinGroup(response)) => response,
         other => panic!("{other:?}"),
     }
 }
@@ -46,7 +46,7 @@ fn sync(
         ..SyncGroupRequest::default()
     };
     match fixture.send(5, Request::SyncGroup(request)).1 {
-        Some(Answer::SyncGroup(response)) => response,
+        Some(Response::SyncGroup(response)) => response,
         other => panic!("{other:?}"),
     }
 }
@@ -59,7 +59,7 @@ fn heartbeat(fixture: &mut Fixture, member: &str, generation: i32) -> ErrorCode 
         ..HeartbeatRequest::default()
     };
     match fixture.send(4, Request::Heartbeat(request)).1 {
-        Some(Answer::Heartbeat(response)) => ErrorCode::from_code(response.error_code).unwrap(),
+        Some(Response::Heartbeat(response)) => ErrorCode::from_code(response.error_code).unwrap(),
         other => panic!("{other:?}"),
     }
 }
@@ -74,7 +74,7 @@ fn classic_group(fixture: &mut Fixture) -> Str {
     assert_eq!(none, None, "it waits for company");
     fixture.pass(3_000);
     let at = fixture.late_responses.iter().position(|(of, _)| *of == token).unwrap();
-    let (_, Answer::JoinGroup(leader)) = fixture.late_responses.remove(at) else { panic!() };
+    let (_, Response::JoinGroup(leader)) = fixture.late_responses.remove(at) else { panic!() };
     assert_eq!((leader.error_code, leader.generation_id), (0, 1));
     let all = assignment_bytes(&[("a", &[0, 1])]);
     let synced = sync(fixture, &leader.member_id, 1, &[(&leader.member_id, all.clone())]);
@@ -170,7 +170,7 @@ fn pending_joins_get_rebalance_in_progress_on_upgrade() {
     assert_eq!(none, None, "it waits for the first to join again");
     fixture.heartbeat(join("m3", &["a"]));
     let answer = fixture.late_responses.iter().find(|(of, _)| *of == token);
-    let Some((_, Answer::JoinGroup(rejected))) = answer else { panic!("{answer:?}") };
+    let Some((_, Response::JoinGroup(rejected))) = answer else { panic!("{answer:?}") };
     assert_eq!(rejected.error_code, ErrorCode::RebalanceInProgress.code());
     assert_eq!(heartbeat(&mut fixture, &classic, 1), ErrorCode::RebalanceInProgress);
 }
@@ -204,7 +204,7 @@ fn the_policy_decides_about_conversions() {
         ..LeaveGroupRequest::default()
     };
     let (_, answer) = fixture.send(5, Request::LeaveGroup(leave));
-    assert!(matches!(answer, Some(Answer::LeaveGroup(left)) if left.members[0].error_code == 0));
+    assert!(matches!(answer, Some(Response::LeaveGroup(left)) if left.members[0].error_code == 0));
     assert_eq!(describe(&mut fixture).group_state, "Empty");
 }
 

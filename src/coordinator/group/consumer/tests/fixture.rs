@@ -18,7 +18,7 @@ use super::planted_bugs::PlantedBug;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
 use crate::{
-    Answer, Asked, Client, Effects, GroupRecord, Now, Request, Shard, StateErrand, Surroundings, Token,
+    Client, ClientRequest, Effects, GroupRecord, Now, Request, Response, Shard, StateTask, StepContext, Token,
 };
 
 /// The one group of most tests.
@@ -34,8 +34,8 @@ pub(in crate::group) struct Fixture {
     pub(in crate::group) now: Now,
     pub(in crate::group) log: Vec<(Key, Value)>,
     /// Responses to the requests of earlier calls.
-    pub(in crate::group) late_responses: Vec<(Token, Answer)>,
-    pub(in crate::group) errands: Vec<StateErrand>,
+    pub(in crate::group) late_responses: Vec<(Token, Response)>,
+    pub(in crate::group) state_tasks: Vec<StateTask>,
     pub(super) bug: Option<PlantedBug>,
     metadata_offset: i64,
     next_token: u64,
@@ -51,7 +51,7 @@ impl Fixture {
             now: Now { wall_ms: 1_700_000_000_000, timer_ms: 1_000_000 },
             log: Vec::new(),
             late_responses: Vec::new(),
-            errands: Vec::new(),
+            state_tasks: Vec::new(),
             bug: None,
             metadata_offset: 0,
             next_token: 0,
@@ -59,18 +59,18 @@ impl Fixture {
         }
     }
 
-    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> R) -> R {
+    fn call<R>(&mut self, act: impl FnOnce(&mut Shard, StepContext<'_>) -> R) -> R {
         let next_id = &mut self.next_id;
-        let mut draw_id = || {
+        let mut generate_id = || {
             *next_id += 1;
             Uuid(u128::from(*next_id).to_be_bytes())
         };
-        let context = Surroundings {
+        let context = StepContext {
             now: self.now,
             image: &self.image,
             settings: &self.settings,
             record_bytes_max: 1 << 20,
-            draw_id: &mut draw_id,
+            generate_id: &mut generate_id,
         };
         act(&mut self.shard, context)
     }
@@ -82,24 +82,24 @@ impl Fixture {
         if self.bug == Some(PlantedBug::LosesRecords) && self.log.len().is_multiple_of(16) {
             self.log.pop();
         }
-        self.late_responses.extend(effects.answers);
-        self.errands.extend(effects.errands);
+        self.late_responses.extend(effects.responses);
+        self.state_tasks.extend(effects.state_tasks);
     }
 
-    pub(in crate::group) fn act(&mut self, act: impl FnOnce(&mut Shard, Surroundings<'_>) -> Effects) {
+    pub(in crate::group) fn act(&mut self, act: impl FnOnce(&mut Shard, StepContext<'_>) -> Effects) {
         let effects = self.call(act);
         self.append(effects);
     }
 
     /// Sends a request. Returns its token, and the response if it was immediate.
-    pub(in crate::group) fn send(&mut self, version: i16, request: Request) -> (Token, Option<Answer>) {
+    pub(in crate::group) fn send(&mut self, version: i16, request: Request) -> (Token, Option<Response>) {
         self.next_token += 1;
         let token = Token(self.next_token);
         let client = Client { id: "client".into(), host: "/127.0.0.1".into(), ..Client::default() };
         let request = self.with_planted_bug(request);
         self.overlook_owners();
-        let effects =
-            self.call(|shard, context| shard.handle(context, Asked { token, client, version, request }));
+        let effects = self
+            .call(|shard, context| shard.handle(context, ClientRequest { token, client, version, request }));
         self.remember_owners();
         self.append(effects);
         let at = self.late_responses.iter().position(|(of, _)| *of == token);
@@ -111,7 +111,7 @@ impl Fixture {
         request: ConsumerGroupHeartbeatRequest,
     ) -> ConsumerGroupHeartbeatResponse {
         match self.send(1, Request::ConsumerGroupHeartbeat(request)).1 {
-            Some(Answer::ConsumerGroupHeartbeat(response)) => response,
+            Some(Response::ConsumerGroupHeartbeat(response)) => response,
             other => panic!("{other:?}"),
         }
     }
@@ -142,7 +142,7 @@ impl Fixture {
         self.image = Arc::new(builder.finish(Offset(self.metadata_offset), LeaderEpoch(1)));
         let changes = crate::TopicChanges::between(&before, &self.image);
         if self.bug != Some(PlantedBug::IgnoresTopicChanges) {
-            let effects = self.call(|shard, context| shard.follow(context, &changes));
+            let effects = self.call(|shard, context| shard.on_topic_changes(context, &changes));
             self.append(effects);
         }
     }

@@ -12,7 +12,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::fixture::{Fixture, GROUP};
-use crate::{Answer, GroupRecord, Request};
+use crate::{GroupRecord, Request, Response};
 
 pub(super) fn request(member: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
@@ -58,7 +58,7 @@ fn code(response: &ConsumerGroupHeartbeatResponse) -> ErrorCode {
 
 pub(super) fn describe(fixture: &mut Fixture) -> DescribedGroup {
     match fixture.send(1, Request::ConsumerGroupDescribe(vec![GROUP])).1 {
-        Some(Answer::ConsumerGroupDescribe(mut groups)) => groups.remove(0),
+        Some(Response::ConsumerGroupDescribe(mut groups)) => groups.remove(0),
         other => panic!("{other:?}"),
     }
 }
@@ -286,9 +286,9 @@ fn bad_requests_get_kafkas_codes() {
     assert_eq!(told(&fixture.heartbeat(join("m1", &["a"]))), (2, Some(vec![])));
     assert_eq!(code(&fixture.heartbeat(join("m2", &["a"]))), ErrorCode::GroupMaxSizeReached);
     let (_, answer) = fixture.send(0, Request::ConsumerGroupHeartbeat(request("m1", -1)));
-    assert!(matches!(answer, Some(Answer::ConsumerGroupHeartbeat(left)) if left.member_epoch == -1));
+    assert!(matches!(answer, Some(Response::ConsumerGroupHeartbeat(left)) if left.member_epoch == -1));
     let (_, answer) = fixture.send(0, Request::ConsumerGroupHeartbeat(join("", &["a"])));
-    let Some(Answer::ConsumerGroupHeartbeat(named)) = answer else { panic!("{answer:?}") };
+    let Some(Response::ConsumerGroupHeartbeat(named)) = answer else { panic!("{answer:?}") };
     assert_eq!(named.member_id.unwrap().len(), 22, "version 0: the coordinator names its members");
 }
 
@@ -321,7 +321,7 @@ fn offset_commits_are_validated_against_member_epochs() {
             ..OffsetCommitRequest::default()
         };
         match fixture.send(version, Request::OffsetCommit(request)).1 {
-            Some(Answer::OffsetCommit(response)) => {
+            Some(Response::OffsetCommit(response)) => {
                 ErrorCode::from_code(response.topics[0].partitions[0].error_code).unwrap()
             }
             other => panic!("{other:?}"),

@@ -18,7 +18,7 @@ use super::consumers::{Consumer, PATTERNS, Partition, Random, Subscription, read
 use super::fixture::{Fixture, GROUP, recorded};
 use super::planted_bugs::PlantedBug;
 use crate::group::Group;
-use crate::{Answer, Request};
+use crate::{Request, Response};
 
 /// Runs of one `cargo test`.
 const SEEDS: u64 = 60;
@@ -320,7 +320,7 @@ impl Run {
             ..OffsetCommitRequest::default()
         };
         match self.fixture.send(10, Request::OffsetCommit(request)).1 {
-            Some(Answer::OffsetCommit(response)) => response.topics[0].partitions[0].error_code == 0,
+            Some(Response::OffsetCommit(response)) => response.topics[0].partitions[0].error_code == 0,
             other => panic!("{other:?}"),
         }
     }

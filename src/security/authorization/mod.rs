@@ -8,6 +8,6 @@ mod index;
 mod tests;
 
 pub use acl::{Acl, AclFilter, Operation, ResourceType};
-pub use authorizer::{Asker, Authorizer, Rule};
+pub use authorizer::{Authorizer, Requester, Rule};
 pub use hosts::{InvalidRange, check_range};
 pub use index::AclIndex;

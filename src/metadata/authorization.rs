@@ -12,8 +12,10 @@ use std::sync::{Arc, LazyLock};
 use klamm_config::AuthorizerConfig;
 use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_security::Principal;
-use klamm_security::rights::acl::{ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType};
-use klamm_security::rights::{Acl, AclIndex, Asker, Authorizer};
+use klamm_security::authorization::acl::{
+    ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType,
+};
+use klamm_security::authorization::{Acl, AclIndex, Authorizer, Requester};
 use thiserror::Error;
 
 use super::audit::{self, Purpose};
@@ -46,7 +48,7 @@ pub struct Origin {
 }
 
 impl Origin {
-    pub const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 }
 
 #[must_use]
@@ -59,19 +61,19 @@ pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
 
 /// The authorization context of one request. Without an authorizer everything is authorized and checks are free.
 #[derive(Debug, Clone, Default)]
-pub struct Rights(Option<Arc<Enforcement>>);
+pub struct Authorization(Option<Arc<Enforcement>>);
 
 #[derive(Debug)]
 struct Enforcement {
     authorizer: Arc<Authorizer>,
     acls: Arc<AclIndex>,
-    asker: Asker,
+    requester: Requester,
     api: ApiKey,
 }
 
 /// A name for which the requested operation was authorized.
 #[derive(Debug, Clone, Copy)]
-pub struct Allowed<'a, K> {
+pub struct Authorized<'a, K> {
     name: &'a str,
     kind: PhantomData<K>,
 }
@@ -86,11 +88,11 @@ pub mod named {
     pub enum TransactionalId {}
 }
 
-pub type AllowedTopic<'a> = Allowed<'a, named::Topic>;
-pub type AllowedGroup<'a> = Allowed<'a, named::Group>;
-pub type AllowedTransactionalId<'a> = Allowed<'a, named::TransactionalId>;
+pub type AuthorizedTopic<'a> = Authorized<'a, named::Topic>;
+pub type AuthorizedGroup<'a> = Authorized<'a, named::Group>;
+pub type AuthorizedTransactionalId<'a> = Authorized<'a, named::TransactionalId>;
 
-impl<'a, K> Allowed<'a, K> {
+impl<'a, K> Authorized<'a, K> {
     /// Skips the ACL check: for the broker's own work, or for a caller already authorized on the cluster.
     #[must_use]
     pub const fn by_broker(name: &'a str) -> Self {
@@ -103,7 +105,7 @@ impl<'a, K> Allowed<'a, K> {
     }
 }
 
-impl<K> Deref for Allowed<'_, K> {
+impl<K> Deref for Authorized<'_, K> {
     type Target = str;
 
     fn deref(&self) -> &str {
@@ -114,7 +116,7 @@ impl<K> Deref for Allowed<'_, K> {
 /// The text omits the resource name, because a client that sent a topic id may not be allowed to learn it.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[error("{principal} is not authorized to {operation} {}.", describe_resource(*.resource_type))]
-pub struct Denied {
+pub struct AuthorizationError {
     principal: Box<str>,
     operation: Operation,
     resource_type: ResourceType,
@@ -131,8 +133,8 @@ fn describe_resource(resource_type: ResourceType) -> &'static str {
     }
 }
 
-impl From<Denied> for ErrorCode {
-    fn from(denied: Denied) -> Self {
+impl From<AuthorizationError> for ErrorCode {
+    fn from(denied: AuthorizationError) -> Self {
         match denied.resource_type {
             ResourceType::Topic => Self::TopicAuthorizationFailed,
             ResourceType::Group => Self::GroupAuthorizationFailed,
@@ -144,38 +146,42 @@ impl From<Denied> for ErrorCode {
     }
 }
 
-impl Rights {
+impl Authorization {
     /// For the broker's own requests.
     pub const ALL: Self = Self(None);
 
     #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
-        let asker = Asker { principal: origin.principal.to_string(), host: origin.host };
+        let requester = Requester { principal: origin.principal.to_string(), host: origin.host };
         let (authorizer, acls) = if origin.principal.is_directory_writer() {
             // A process that could edit the files is a super user, and appears as one in the audit log.
-            let super_users = [asker.principal.clone()].into();
+            let super_users = [requester.principal.clone()].into();
             (Arc::new(Authorizer { super_users, allows_without_acl: false }), acls)
         } else if origin.principal.is_schema_registry() {
             (Arc::default(), &*SCHEMA_REGISTRY_ACLS)
         } else {
             (Arc::clone(authorizer), acls)
         };
-        Self(Some(Arc::new(Enforcement { authorizer, acls: Arc::clone(acls), asker, api: origin.api })))
+        Self(Some(Arc::new(Enforcement { authorizer, acls: Arc::clone(acls), requester, api: origin.api })))
     }
 
     /// Unrestricted, if the requester is authorized for ClusterAction as a broker is.
-    pub fn as_broker(&self) -> Result<Self, Denied> {
+    pub fn as_broker(&self) -> Result<Self, AuthorizationError> {
         self.cluster(Operation::ClusterAction).map(|()| Self::ALL)
     }
 
     /// Whether an authorizer is configured.
     #[must_use]
-    pub fn are_limited(&self) -> bool {
+    pub fn is_enforced(&self) -> bool {
         self.0.is_some()
     }
 
     /// Authorizes an operation on a topic that the request names.
-    pub fn topic<'a>(&self, operation: Operation, name: &'a str) -> Result<AllowedTopic<'a>, Denied> {
+    pub fn topic<'a>(
+        &self,
+        operation: Operation,
+        name: &'a str,
+    ) -> Result<AuthorizedTopic<'a>, AuthorizationError> {
         self.topic_with(operation, name, 1)
     }
 
@@ -185,17 +191,22 @@ impl Rights {
         operation: Operation,
         name: &'a str,
         partitions: usize,
-    ) -> Result<AllowedTopic<'a>, Denied> {
-        self.authorize(operation, (ResourceType::Topic, name), partitions).map(|()| Allowed::by_broker(name))
+    ) -> Result<AuthorizedTopic<'a>, AuthorizationError> {
+        self.authorize(operation, (ResourceType::Topic, name), partitions)
+            .map(|()| Authorized::by_broker(name))
     }
 
-    pub fn group<'a>(&self, operation: Operation, id: &'a str) -> Result<AllowedGroup<'a>, Denied> {
-        self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Allowed::by_broker(id))
+    pub fn group<'a>(
+        &self,
+        operation: Operation,
+        id: &'a str,
+    ) -> Result<AuthorizedGroup<'a>, AuthorizationError> {
+        self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Authorized::by_broker(id))
     }
 
     /// Authorizes an operation on a config resource. All types except topics and groups are checked against the
     /// cluster.
-    pub fn configs(&self, operation: Operation, type_id: i8, name: &str) -> Result<(), Denied> {
+    pub fn configs(&self, operation: Operation, type_id: i8, name: &str) -> Result<(), AuthorizationError> {
         match ConfigResourceType::from_id(type_id) {
             Some(ConfigResourceType::Topic) => self.topic(operation, name).map(drop),
             Some(ConfigResourceType::Group) => self.group(operation, name).map(drop),
@@ -207,37 +218,37 @@ impl Rights {
         &self,
         operation: Operation,
         id: &'a str,
-    ) -> Result<AllowedTransactionalId<'a>, Denied> {
-        self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Allowed::by_broker(id))
+    ) -> Result<AuthorizedTransactionalId<'a>, AuthorizationError> {
+        self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Authorized::by_broker(id))
     }
 
     /// Authorizes an operation on the delegation tokens of `principal`.
-    pub fn user(&self, operation: Operation, principal: &str) -> Result<(), Denied> {
+    pub fn user(&self, operation: Operation, principal: &str) -> Result<(), AuthorizationError> {
         self.authorize(operation, (ResourceType::User, principal), 1)
     }
 
-    pub fn cluster(&self, operation: Operation) -> Result<(), Denied> {
+    pub fn cluster(&self, operation: Operation) -> Result<(), AuthorizationError> {
         self.authorize(operation, (ResourceType::Cluster, CLUSTER_NAME), 1)
     }
 
     /// A check whose denial is not logged as a failure, because another permission may suffice.
     #[must_use]
-    pub fn may(&self, operation: Operation) -> bool {
-        self.has(operation, (ResourceType::Cluster, CLUSTER_NAME))
+    pub fn allows_on_cluster(&self, operation: Operation) -> bool {
+        self.allows(operation, (ResourceType::Cluster, CLUSTER_NAME))
     }
 
     /// For filtering a response: checks a resource that the request did not name.
     #[must_use]
-    pub fn has(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
+    pub fn allows(&self, operation: Operation, resource: (ResourceType, &str)) -> bool {
         self.is_authorized(operation, resource, 1, Purpose::Filter)
     }
 
     #[must_use]
-    pub fn has_some_topic(&self, operation: Operation) -> bool {
+    pub fn allows_any_topic(&self, operation: Operation) -> bool {
         self.0.as_ref().is_none_or(|enforcement| {
-            enforcement.authorizer.allows_some(
+            enforcement.authorizer.allows_any(
                 &enforcement.acls,
-                &enforcement.asker,
+                &enforcement.requester,
                 operation,
                 ResourceType::Topic,
             )
@@ -259,12 +270,12 @@ impl Rights {
         operation: Operation,
         resource: (ResourceType, &str),
         references: usize,
-    ) -> Result<(), Denied> {
+    ) -> Result<(), AuthorizationError> {
         if self.is_authorized(operation, resource, references, Purpose::Enforce) {
             return Ok(());
         }
-        let principal = self.0.as_ref().map_or("", |enforcement| &enforcement.asker.principal).into();
-        Err(Denied { principal, operation, resource_type: resource.0 })
+        let principal = self.0.as_ref().map_or("", |enforcement| &enforcement.requester.principal).into();
+        Err(AuthorizationError { principal, operation, resource_type: resource.0 })
     }
 
     fn is_authorized(
@@ -275,10 +286,17 @@ impl Rights {
         purpose: Purpose,
     ) -> bool {
         let Some(enforcement) = &self.0 else { return true };
-        let rule = enforcement.authorizer.decide(&enforcement.acls, &enforcement.asker, operation, resource);
+        let rule =
+            enforcement.authorizer.authorize(&enforcement.acls, &enforcement.requester, operation, resource);
         audit::log(
             &rule,
-            &audit::Wish { asker: &enforcement.asker, api: enforcement.api, operation, resource, references },
+            &audit::Action {
+                requester: &enforcement.requester,
+                api: enforcement.api,
+                operation,
+                resource,
+                references,
+            },
             purpose,
         );
         rule.allows()
@@ -289,7 +307,7 @@ impl Rights {
 mod tests {
     use super::*;
 
-    fn rights(entries: &[(ResourceType, &str, Operation)]) -> Rights {
+    fn authorization(entries: &[(ResourceType, &str, Operation)]) -> Authorization {
         let entries = entries.iter().map(|&(resource_type, resource_name, operation)| Acl {
             resource_type,
             resource_name,
@@ -301,36 +319,40 @@ mod tests {
         });
         let origin = Origin {
             principal: Arc::new(Principal::user("anna")),
-            host: Origin::HERE,
+            host: Origin::LOCALHOST,
             api: ApiKey::Metadata,
         };
-        Rights::new(&Arc::default(), &Arc::new(AclIndex::new(entries)), &origin)
+        Authorization::new(&Arc::default(), &Arc::new(AclIndex::new(entries)), &origin)
     }
 
     #[test]
     fn a_denial_has_the_error_code_of_its_resource_type() {
-        let rights = rights(&[(ResourceType::Topic, "a", Operation::Read)]);
-        assert_eq!(rights.topic(Operation::Read, "a").unwrap().name(), "a");
-        let denied = rights.topic(Operation::Write, "a").unwrap_err();
+        let authorization = authorization(&[(ResourceType::Topic, "a", Operation::Read)]);
+        assert_eq!(authorization.topic(Operation::Read, "a").unwrap().name(), "a");
+        let denied = authorization.topic(Operation::Write, "a").unwrap_err();
         assert_eq!(denied.to_string(), "User:anna is not authorized to WRITE this topic.");
         assert_eq!(ErrorCode::from(denied), ErrorCode::TopicAuthorizationFailed);
-        let code = |denied: Denied| ErrorCode::from(denied);
+        let code = |denied: AuthorizationError| ErrorCode::from(denied);
         assert_eq!(
-            code(rights.group(Operation::Read, "a").unwrap_err()),
+            code(authorization.group(Operation::Read, "a").unwrap_err()),
             ErrorCode::GroupAuthorizationFailed
         );
         assert_eq!(
-            code(rights.cluster(Operation::Alter).unwrap_err()),
+            code(authorization.cluster(Operation::Alter).unwrap_err()),
             ErrorCode::ClusterAuthorizationFailed
         );
-        assert!(rights.has_some_topic(Operation::Read) && !rights.has_some_topic(Operation::Write));
+        assert!(
+            authorization.allows_any_topic(Operation::Read)
+                && !authorization.allows_any_topic(Operation::Write)
+        );
     }
 
     #[test]
     fn the_schema_registry_is_authorized_only_for_its_topic_and_group() {
         let of = |principal, authorizer| {
-            let origin = Origin { principal: Arc::new(principal), host: Origin::HERE, api: ApiKey::Metadata };
-            Rights::new(&Arc::new(authorizer), &Arc::default(), &origin)
+            let origin =
+                Origin { principal: Arc::new(principal), host: Origin::LOCALHOST, api: ApiKey::Metadata };
+            Authorization::new(&Arc::new(authorizer), &Arc::default(), &origin)
         };
         let allow_all = Authorizer { allows_without_acl: true, ..Authorizer::default() };
         let registry = of(Principal::schema_registry(), allow_all);
@@ -346,11 +368,11 @@ mod tests {
 
     #[test]
     fn authorized_operations_use_kafkas_bit_field() {
-        let rights = rights(&[(ResourceType::Topic, "a", Operation::Write)]);
-        assert_eq!(rights.operations(ResourceType::Topic, "a"), 1 << 4 | 1 << 8);
-        assert_eq!(rights.operations(ResourceType::Topic, "b"), 0);
-        assert_eq!(Rights::ALL.operations(ResourceType::Topic, "a"), 0b1101_1111_1000);
-        assert_eq!(Rights::ALL.operations(ResourceType::Group, "a"), 0b1101_0100_1000);
-        assert_eq!(Rights::ALL.operations(ResourceType::Cluster, "a"), 0b1_1111_1010_0000);
+        let authorization = authorization(&[(ResourceType::Topic, "a", Operation::Write)]);
+        assert_eq!(authorization.operations(ResourceType::Topic, "a"), 1 << 4 | 1 << 8);
+        assert_eq!(authorization.operations(ResourceType::Topic, "b"), 0);
+        assert_eq!(Authorization::ALL.operations(ResourceType::Topic, "a"), 0b1101_1111_1000);
+        assert_eq!(Authorization::ALL.operations(ResourceType::Group, "a"), 0b1101_0100_1000);
+        assert_eq!(Authorization::ALL.operations(ResourceType::Cluster, "a"), 0b1_1111_1010_0000);
     }
 }

@@ -64,7 +64,7 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
 #[derive(Clone)]
 pub(super) struct LogLocation {
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) folder: PathBuf,
+    pub(super) dir: PathBuf,
     /// Appended to every file name: empty, or the suffix of files that do not replace the originals yet.
     ending: &'static str,
     pub(super) index_interval_bytes: u64,
@@ -72,10 +72,10 @@ pub(super) struct LogLocation {
 }
 
 impl LogLocation {
-    pub(super) fn new(disk: Arc<dyn Disk>, folder: &Path, options: &LogOptions) -> Self {
+    pub(super) fn new(disk: Arc<dyn Disk>, dir: &Path, options: &LogOptions) -> Self {
         Self {
             disk,
-            folder: folder.to_owned(),
+            dir: dir.to_owned(),
             ending: "",
             index_interval_bytes: options.index_interval_bytes,
             segment_index_bytes: options.segment_index_bytes,
@@ -85,7 +85,7 @@ impl LogLocation {
     pub(super) fn file(&self, offset: Offset, suffix: Suffix) -> PathBuf {
         let mut name = file_name(offset, suffix);
         name.push_str(self.ending);
-        self.folder.join(name)
+        self.dir.join(name)
     }
 
     /// The location of the `.cleaned` files.
@@ -104,13 +104,13 @@ impl LogLocation {
     }
 
     pub(super) fn named(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.dir.join(name)
     }
 }
 
 impl fmt::Debug for LogLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.folder.fmt(f)
+        self.dir.fmt(f)
     }
 }
 

@@ -9,7 +9,7 @@ use std::fmt;
 use klamm_types::{Offset, plural};
 
 use super::batch::BatchRef;
-use super::compression::{Codec, Compression, InflateLimits, Scratch, Window};
+use super::compression::{Codec, Compression, DecompressionLimits, Scratch, Window};
 use super::error::{BatchError, RecordFault};
 use super::fast_path::step_fast_path;
 use super::header::{BatchFrame, BatchHeader, FRAME_SIZE, NO_TIMESTAMP, TimestampType};
@@ -18,7 +18,7 @@ use super::varint::{short_varint, take_varint, take_varlong, unzigzag, unzigzag_
 
 /// A partition's requirements for produced batches.
 #[derive(Debug, Clone, Copy)]
-pub struct WalkRules {
+pub struct ValidationRules {
     /// The broker's time: the reference for the allowed timestamps, and the LogAppendTime.
     pub now_ms: i64,
     /// `message.timestamp.type`.
@@ -37,10 +37,10 @@ pub struct WalkRules {
     pub batch_bytes_max: usize,
     /// `max.decompressed.message.bytes`, for one record of a compressed batch.
     pub record_bytes_max: u64,
-    pub inflate: InflateLimits,
+    pub inflate: DecompressionLimits,
 }
 
-impl Default for WalkRules {
+impl Default for ValidationRules {
     /// Kafka's defaults for a topic, at time 0.
     fn default() -> Self {
         Self {
@@ -53,7 +53,7 @@ impl Default for WalkRules {
             zstd_allowed: true,
             batch_bytes_max: 1_048_588,
             record_bytes_max: i32::MAX as u64,
-            inflate: InflateLimits::default(),
+            inflate: DecompressionLimits::default(),
         }
     }
 }
@@ -77,7 +77,7 @@ pub struct ValidatedBatch {
 
 /// The Kafka error code for a rejected batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum WalkErrorKind {
+pub enum ValidationErrorKind {
     /// CORRUPT_MESSAGE (2): the bytes were damaged in transit.
     CorruptMessage,
     /// INVALID_RECORD (87): the producer built an invalid batch.
@@ -99,8 +99,8 @@ pub struct RecordError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WalkError {
-    pub kind: WalkErrorKind,
+pub struct ValidationError {
+    pub kind: ValidationErrorKind,
     pub message: String,
     /// The first [`RECORD_ERRORS_MAX`] invalid records, if individual records are at fault.
     pub record_errors: Vec<RecordError>,
@@ -109,31 +109,31 @@ pub struct WalkError {
 /// Limits the memory for a batch in which every record is invalid.
 pub const RECORD_ERRORS_MAX: usize = 100;
 
-impl fmt::Display for WalkError {
+impl fmt::Display for ValidationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for WalkError {}
+impl std::error::Error for ValidationError {}
 
-impl WalkError {
-    fn new(kind: WalkErrorKind, message: impl Into<String>) -> Self {
+impl ValidationError {
+    fn new(kind: ValidationErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into(), record_errors: Vec::new() }
     }
 
     fn invalid(message: impl Into<String>) -> Self {
-        Self::new(WalkErrorKind::InvalidRecord, message)
+        Self::new(ValidationErrorKind::InvalidRecord, message)
     }
 }
 
-impl From<BatchError> for WalkError {
+impl From<BatchError> for ValidationError {
     fn from(error: BatchError) -> Self {
         let kind = match error {
             BatchError::InvalidLength { .. }
             | BatchError::UnknownMagic { .. }
-            | BatchError::CrcMismatch { .. } => WalkErrorKind::CorruptMessage,
-            _ => WalkErrorKind::InvalidRecord,
+            | BatchError::CrcMismatch { .. } => ValidationErrorKind::CorruptMessage,
+            _ => ValidationErrorKind::InvalidRecord,
         };
         let record_errors = match &error {
             BatchError::Record { index, fault } => {
@@ -146,7 +146,11 @@ impl From<BatchError> for WalkError {
 }
 
 /// Validates a produce request's records for one partition, which must be exactly one batch.
-pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<ValidatedBatch, WalkError> {
+pub fn validate(
+    bytes: &[u8],
+    rules: &ValidationRules,
+    scratch: &mut Scratch,
+) -> Result<ValidatedBatch, ValidationError> {
     let batch = single_batch(bytes)?;
     let codec = check_header(&batch, rules)?;
     batch.check_crc()?;
@@ -161,16 +165,18 @@ pub fn walk(bytes: &[u8], rules: &WalkRules, scratch: &mut Scratch) -> Result<Va
 }
 
 /// Parses exactly one batch of magic 2. Like Kafka, ignores trailing bytes that are too few to start another batch.
-fn single_batch(bytes: &[u8]) -> Result<BatchRef<'_>, WalkError> {
+fn single_batch(bytes: &[u8]) -> Result<BatchRef<'_>, ValidationError> {
     if bytes.is_empty() {
-        return Err(WalkError::invalid("a partition was sent without a record batch; exactly one is needed"));
+        return Err(ValidationError::invalid(
+            "a partition was sent without a record batch; exactly one is needed",
+        ));
     }
     let batch = BatchRef::first(bytes)?;
     let rest = &bytes[batch.bytes.len()..];
     if rest.len() < FRAME_SIZE {
         return Ok(batch);
     }
-    Err(WalkError::invalid(if BatchFrame::parse(rest).is_ok() {
+    Err(ValidationError::invalid(if BatchFrame::parse(rest).is_ok() {
         "a partition was sent more than one record batch; exactly one is allowed".to_owned()
     } else {
         format!("{} bytes follow the record batch", rest.len())
@@ -178,49 +184,49 @@ fn single_batch(bytes: &[u8]) -> Result<BatchRef<'_>, WalkError> {
 }
 
 /// Runs the checks that need only the header, and returns the codec.
-fn check_header(batch: &BatchRef<'_>, rules: &WalkRules) -> Result<Codec, WalkError> {
+fn check_header(batch: &BatchRef<'_>, rules: &ValidationRules) -> Result<Codec, ValidationError> {
     let header = &batch.header;
     let codec = header.codec()?;
     if codec == Codec::Zstd && !rules.zstd_allowed {
         let message = "this version of the produce request may not use zstd; version 7 is the first that may";
-        return Err(WalkError::new(WalkErrorKind::UnsupportedCompressionType, message));
+        return Err(ValidationError::new(ValidationErrorKind::UnsupportedCompressionType, message));
     }
     if header.base_offset != Offset::ZERO {
         let message = format!("the base offset should be 0, it is {}", header.base_offset);
-        return Err(WalkError::invalid(message));
+        return Err(ValidationError::invalid(message));
     }
     check_size(batch.bytes.len(), rules)?;
     Ok(codec)
 }
 
 /// Checks `max.message.bytes`.
-pub(super) fn check_size(size: usize, rules: &WalkRules) -> Result<(), WalkError> {
+pub(super) fn check_size(size: usize, rules: &ValidationRules) -> Result<(), ValidationError> {
     let most = rules.batch_bytes_max;
     if size <= most {
         return Ok(());
     }
     let message = format!("the record batch is {size} bytes long; max.message.bytes allows {most}");
-    Err(WalkError::new(WalkErrorKind::RecordTooLarge, message))
+    Err(ValidationError::new(ValidationErrorKind::RecordTooLarge, message))
 }
 
-fn check_counts(header: &BatchHeader) -> Result<(), WalkError> {
+fn check_counts(header: &BatchHeader) -> Result<(), ValidationError> {
     let (count, last) = (header.record_count, header.last_offset_delta);
     if last < 0 {
-        return Err(WalkError::invalid(format!("the last offset delta is {last}")));
+        return Err(ValidationError::invalid(format!("the last offset delta is {last}")));
     }
     if count <= 0 {
-        return Err(WalkError::invalid(format!("the batch has an invalid record count: {count}")));
+        return Err(ValidationError::invalid(format!("the batch has an invalid record count: {count}")));
     }
     if i64::from(last) + 1 != i64::from(count) {
         let message = format!("the last offset delta {last} does not match the record count {count}");
-        return Err(WalkError::invalid(message));
+        return Err(ValidationError::invalid(message));
     }
     if header.is_control() {
-        return Err(WalkError::invalid("clients may not write control records"));
+        return Err(ValidationError::invalid("clients may not write control records"));
     }
     if header.has_producer() && header.base_sequence < 0 {
         let message = format!("a batch with a producer id has the invalid sequence {}", header.base_sequence);
-        return Err(WalkError::invalid(message));
+        return Err(ValidationError::invalid(message));
     }
     Ok(())
 }
@@ -235,7 +241,7 @@ pub(super) struct Stepped {
 /// The validation state across the records of a batch.
 struct Tally<'r> {
     header: BatchHeader,
-    rules: &'r WalkRules,
+    rules: &'r ValidationRules,
     next_index: i32,
     max_timestamp_ms: i64,
     max_timestamp_delta: i32,
@@ -248,7 +254,7 @@ struct Tally<'r> {
 }
 
 impl<'r> Tally<'r> {
-    fn new(header: &BatchHeader, rules: &'r WalkRules) -> Self {
+    fn new(header: &BatchHeader, rules: &'r ValidationRules) -> Self {
         let (earliest_ms, latest_ms) = match rules.timestamp_type {
             TimestampType::CreateTime => (
                 rules.now_ms.saturating_sub(rules.timestamp_before_max_ms),
@@ -325,25 +331,25 @@ impl<'r> Tally<'r> {
         }
     }
 
-    fn finish(&mut self) -> Result<(), WalkError> {
+    fn finish(&mut self) -> Result<(), ValidationError> {
         // If the topic uses CreateTime, the batch is converted to it, as in Kafka. Batches copied from another log
         // arrive like this.
         let is_stamped = self.header.timestamp_type() == TimestampType::LogAppendTime;
         if is_stamped && self.rules.timestamp_type == TimestampType::LogAppendTime {
             let message = "a producer may not set the timestamp type to LogAppendTime";
-            return Err(WalkError::new(WalkErrorKind::InvalidTimestamp, message));
+            return Err(ValidationError::new(ValidationErrorKind::InvalidTimestamp, message));
         }
         let Some(first) = self.errors.first() else { return Ok(()) };
         let kind = if self.any_bad_timestamp {
-            WalkErrorKind::InvalidTimestamp
+            ValidationErrorKind::InvalidTimestamp
         } else {
-            WalkErrorKind::InvalidRecord
+            ValidationErrorKind::InvalidRecord
         };
         let message = format!(
             "{} of {} records were rejected; the first is record {}: {}",
             self.error_count, self.header.record_count, first.index, first.message
         );
-        Err(WalkError { kind, message, record_errors: std::mem::take(&mut self.errors) })
+        Err(ValidationError { kind, message, record_errors: std::mem::take(&mut self.errors) })
     }
 }
 
@@ -356,7 +362,7 @@ fn span_in_words(ms: i64) -> String {
 }
 
 /// Validates uncompressed records in place.
-fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, WalkError> {
+fn validate_plain(mut rest: &[u8], tally: &mut Tally<'_>) -> Result<u64, ValidationError> {
     let size = rest.len() as u64;
     let count = tally.header.record_count;
     rest = &rest[tally.fast_path(rest)..];
@@ -458,7 +464,7 @@ fn step_headers(rest: &mut &[u8], count: i32) -> Result<(), RecordFault> {
 }
 
 /// Validates compressed records as they are decompressed.
-fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64, WalkError> {
+fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64, ValidationError> {
     let count = tally.header.record_count;
     for index in 0..count {
         let begin = window.position();
@@ -468,7 +474,7 @@ fn validate_window(mut window: Window<'_>, tally: &mut Tally<'_>) -> Result<u64,
             let message = format!(
                 "record {index} is {size} bytes long once decompressed; max.decompressed.message.bytes allows {most}"
             );
-            return Err(WalkError::invalid(message));
+            return Err(ValidationError::invalid(message));
         }
         tally.record(&record);
     }
@@ -556,7 +562,12 @@ impl StreamStep<'_, '_> {
     }
 }
 
-fn conclude(tally: &Tally<'_>, codec: Codec, decompressed_bytes: u64, rules: &WalkRules) -> ValidatedBatch {
+fn conclude(
+    tally: &Tally<'_>,
+    codec: Codec,
+    decompressed_bytes: u64,
+    rules: &ValidationRules,
+) -> ValidatedBatch {
     let header = tally.header;
     let (max_timestamp_ms, delta) = match rules.timestamp_type {
         TimestampType::CreateTime => (tally.max_timestamp_ms, tally.max_timestamp_delta),

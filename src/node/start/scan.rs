@@ -8,8 +8,8 @@ use klamm_storage::checkpoint::{
     RECOVERY_POINT_FILE, parse_clean_shutdown, parse_offsets, parse_partition_metadata,
 };
 use klamm_storage::disk::read_small;
-use klamm_storage::place::{Suffix, parse_file_name};
-use klamm_storage::reader::{FolderKind, PartitionFolder};
+use klamm_storage::log_files::{Suffix, parse_file_name};
+use klamm_storage::reader::{DirKind, PartitionDir};
 use klamm_storage::{DirectoryError, Disk, METADATA_TOPIC, StorageError};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
@@ -18,7 +18,7 @@ const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];
 
 /// The contents of one log directory. A missing directory is empty.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(super) struct DirectoryScan {
     pub(super) path: PathBuf,
     pub(super) meta: Option<MetaProperties>,
     /// The broker epoch in `.kafka_cleanshutdown`.
@@ -26,43 +26,43 @@ pub(super) struct Survey {
     pub(super) has_metadata_log: bool,
     has_checkpoints: bool,
     /// The partition directories, except deleted and stray ones.
-    pub(super) logs: Vec<PartitionFolder>,
+    pub(super) logs: Vec<PartitionDir>,
 }
 
-impl Survey {
+impl DirectoryScan {
     pub(super) fn read(disk: &dyn Disk, path: &Path) -> Result<Self, DirectoryError> {
-        let mut survey = Self { path: path.to_owned(), ..Self::default() };
+        let mut scan = Self { path: path.to_owned(), ..Self::default() };
         let entries = match disk.list(path) {
             Ok(entries) => entries,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(survey),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(scan),
             Err(error) if error.kind() == ErrorKind::NotADirectory => {
                 return Err(StorageError::Refused(format!("{} is not a directory", path.display())).into());
             }
             Err(error) => return Err(unreadable(path)(error).into()),
         };
-        survey.has_checkpoints = entries.iter().any(|entry| CHECKPOINTS.contains(&entry.name.as_str()));
-        let folders = entries.iter().filter(|entry| entry.is_folder);
-        for folder in folders.filter_map(|entry| PartitionFolder::parse(&path.join(&entry.name))) {
+        scan.has_checkpoints = entries.iter().any(|entry| CHECKPOINTS.contains(&entry.name.as_str()));
+        let folders = entries.iter().filter(|entry| entry.is_dir);
+        for folder in folders.filter_map(|entry| PartitionDir::parse(&path.join(&entry.name))) {
             match folder.kind {
-                FolderKind::Current if folder.partition.topic.as_str() == METADATA_TOPIC => {
-                    survey.has_metadata_log |= has_records(disk, &folder.path)?;
+                DirKind::Current if folder.partition.topic.as_str() == METADATA_TOPIC => {
+                    scan.has_metadata_log |= has_records(disk, &folder.path)?;
                 }
-                FolderKind::Current | FolderKind::Future => survey.logs.push(folder),
-                FolderKind::Deleted | FolderKind::Stray => {}
+                DirKind::Current | DirKind::Future => scan.logs.push(folder),
+                DirKind::Deleted | DirKind::Stray => {}
             }
         }
-        survey.logs.sort_by(|one, other| one.partition.cmp(&other.partition));
+        scan.logs.sort_by(|one, other| one.partition.cmp(&other.partition));
         let file = path.join(META_PROPERTIES_FILE);
         let meta =
             read_small(disk, &file).map_err(unreadable(&file))?.map(|bytes| MetaProperties::parse(&bytes));
-        survey.meta = meta.transpose().map_err(|source| DirectoryError::Properties { path: file, source })?;
+        scan.meta = meta.transpose().map_err(|source| DirectoryError::Properties { path: file, source })?;
         // 'rm -r DIR/*' leaves `.kafka_cleanshutdown` behind, which means nothing in an unformatted directory.
-        if survey.meta.is_some() {
+        if scan.meta.is_some() {
             let file = path.join(CLEAN_SHUTDOWN_FILE);
             let mark = read_small(disk, &file).map_err(unreadable(&file))?;
-            survey.clean_epoch = mark.map(|bytes| parse_clean_shutdown(&bytes));
+            scan.clean_epoch = mark.map(|bytes| parse_clean_shutdown(&bytes));
         }
-        Ok(survey)
+        Ok(scan)
     }
 
     pub(super) fn id(&self) -> Option<Uuid> {

@@ -11,8 +11,8 @@ use super::*;
 
 const NOW_MS: i64 = 1_700_000_000_000;
 
-fn rules() -> WalkRules {
-    WalkRules { now_ms: NOW_MS, ..WalkRules::default() }
+fn rules() -> ValidationRules {
+    ValidationRules { now_ms: NOW_MS, ..ValidationRules::default() }
 }
 
 fn batch(codec: Codec, count: i32) -> Vec<u8> {
@@ -42,11 +42,11 @@ fn raw_batch(records: &[u8], count: i32) -> Vec<u8> {
     patched(out, 57, &count.to_be_bytes())
 }
 
-fn refused(bytes: &[u8], rules: &WalkRules) -> WalkError {
-    walk(bytes, rules, &mut Scratch::new()).unwrap_err()
+fn refused(bytes: &[u8], rules: &ValidationRules) -> ValidationError {
+    validate(bytes, rules, &mut Scratch::new()).unwrap_err()
 }
 
-fn kind(bytes: &[u8]) -> WalkErrorKind {
+fn kind(bytes: &[u8]) -> ValidationErrorKind {
     refused(bytes, &rules()).kind
 }
 
@@ -56,7 +56,7 @@ fn a_valid_batch_is_unchanged_in_every_codec() {
     for codec in Codec::ALL {
         for count in [1, 7, 3_000] {
             let bytes = batch(codec, count);
-            let validated = walk(&bytes, &rules(), &mut scratch).unwrap();
+            let validated = validate(&bytes, &rules(), &mut scratch).unwrap();
             assert_eq!(validated.rewrite, Rewrite::None, "{codec}");
             assert_eq!(validated.header.record_count, count);
             let delta = (count - 1).min(6);
@@ -71,7 +71,7 @@ fn a_valid_batch_is_unchanged_in_every_codec() {
 #[test]
 fn records_larger_than_the_window_stream_past_it() {
     let mut scratch = Scratch::new();
-    let rules = WalkRules { batch_bytes_max: usize::MAX, ..rules() };
+    let rules = ValidationRules { batch_bytes_max: usize::MAX, ..rules() };
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(codec.into());
         for len in [0, 1_000_000, 3, 200_000] {
@@ -81,7 +81,7 @@ fn records_larger_than_the_window_stream_past_it() {
             builder.append(NOW_MS, Some(&noise), Some(&noise), [header]);
         }
         let bytes = builder.build().unwrap();
-        let validated = walk(&bytes, &rules, &mut scratch).unwrap();
+        let validated = validate(&bytes, &rules, &mut scratch).unwrap();
         assert!(validated.decompressed_bytes > 4_800_000, "{codec}");
     }
     assert!(format!("{scratch:?}").contains("131072"), "the window did not grow: {scratch:?}");
@@ -89,15 +89,15 @@ fn records_larger_than_the_window_stream_past_it() {
 
 #[test]
 fn limits_no_batch_and_two_batches_are_invalid() {
-    assert_eq!(kind(&[]), WalkErrorKind::InvalidRecord);
+    assert_eq!(kind(&[]), ValidationErrorKind::InvalidRecord);
     let mut two = batch(Codec::None, 2);
     two.extend(batch(Codec::None, 1));
     let error = refused(&two, &rules());
-    assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+    assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert!(error.message.contains("more than one"), "{error}");
     let mut tailed = batch(Codec::None, 2);
     tailed.extend([0; 17]);
-    assert_eq!(kind(&tailed), WalkErrorKind::InvalidRecord);
+    assert_eq!(kind(&tailed), ValidationErrorKind::InvalidRecord);
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn trailing_bytes_too_short_for_a_batch_are_ignored() {
         let alone = batch(codec, 2);
         let tailed = [&alone[..], &[0; 16]].concat();
         let mut scratch = Scratch::new();
-        let validated = walk(&tailed, &rules(), &mut scratch).unwrap();
+        let validated = validate(&tailed, &rules(), &mut scratch).unwrap();
         assert_eq!(validated.header.size(), alone.len());
         let stamped = ValidatedBatch { rewrite: Rewrite::Stamp, ..validated };
         assert_eq!(rewrite(&tailed, &stamped, &rules(), &mut scratch).unwrap(), alone);
@@ -120,10 +120,10 @@ fn a_batch_that_exceeds_max_message_bytes_in_the_topics_codec_is_rejected() {
     let mut scratch = Scratch::new();
     for (batch_bytes_max, is_taken) in [(plain, true), (plain - 1, false)] {
         assert!(bytes.len() < batch_bytes_max);
-        let rules = WalkRules { compression: Some(Compression::NONE), batch_bytes_max, ..rules() };
-        let validated = walk(&bytes, &rules, &mut scratch).unwrap();
+        let rules = ValidationRules { compression: Some(Compression::NONE), batch_bytes_max, ..rules() };
+        let validated = validate(&bytes, &rules, &mut scratch).unwrap();
         let refused = rewrite(&bytes, &validated, &rules, &mut scratch).err().map(|error| error.kind);
-        assert_eq!(refused, (!is_taken).then_some(WalkErrorKind::RecordTooLarge));
+        assert_eq!(refused, (!is_taken).then_some(ValidationErrorKind::RecordTooLarge));
     }
 }
 
@@ -131,7 +131,7 @@ fn a_batch_that_exceeds_max_message_bytes_in_the_topics_codec_is_rejected() {
 fn a_batch_stamped_with_log_append_time_becomes_one_of_create_time() {
     let bytes = patched(batch(Codec::None, 3), ATTRIBUTES_AT, &8_i16.to_be_bytes());
     let mut scratch = Scratch::new();
-    let validated = walk(&bytes, &rules(), &mut scratch).unwrap();
+    let validated = validate(&bytes, &rules(), &mut scratch).unwrap();
     assert_eq!(rewrite(&bytes, &validated, &rules(), &mut scratch).unwrap(), batch(Codec::None, 3));
 }
 
@@ -139,7 +139,7 @@ fn a_batch_stamped_with_log_append_time_becomes_one_of_create_time() {
 fn limits_half_a_batch_is_invalid_at_every_length() {
     let whole = batch(Codec::Lz4, 3);
     for len in 0..whole.len() {
-        assert_eq!(kind(&whole[..len]), WalkErrorKind::InvalidRecord, "{len}");
+        assert_eq!(kind(&whole[..len]), ValidationErrorKind::InvalidRecord, "{len}");
     }
 }
 
@@ -147,20 +147,20 @@ fn limits_half_a_batch_is_invalid_at_every_length() {
 fn limits_negative_and_giant_lengths_are_refused() {
     for length in [i32::MIN, -1, 0, 48] {
         let bytes = patched(batch(Codec::None, 1), 8, &length.to_be_bytes());
-        assert_eq!(kind(&bytes), WalkErrorKind::CorruptMessage, "{length}");
+        assert_eq!(kind(&bytes), ValidationErrorKind::CorruptMessage, "{length}");
     }
     let giant = patched(batch(Codec::None, 1), 8, &i32::MAX.to_be_bytes());
-    assert_eq!(kind(&giant), WalkErrorKind::InvalidRecord);
+    assert_eq!(kind(&giant), ValidationErrorKind::InvalidRecord);
 }
 
 #[test]
 fn limits_old_magics_are_named_and_refused() {
     for magic in [0u8, 1] {
         let error = refused(&patched(batch(Codec::None, 1), 16, &[magic]), &rules());
-        assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+        assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
         assert!(error.message.contains(&format!("magic {magic}")), "{error}");
     }
-    assert_eq!(kind(&patched(batch(Codec::None, 1), 16, &[3])), WalkErrorKind::CorruptMessage);
+    assert_eq!(kind(&patched(batch(Codec::None, 1), 16, &[3])), ValidationErrorKind::CorruptMessage);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn limits_a_wrong_crc_is_corrupt() {
         for at in BATCH_HEADER_SIZE..whole.len() {
             let mut bytes = whole.clone();
             bytes[at] ^= 0x10;
-            assert_eq!(kind(&bytes), WalkErrorKind::CorruptMessage, "{codec} at {at}");
+            assert_eq!(kind(&bytes), ValidationErrorKind::CorruptMessage, "{codec} at {at}");
         }
     }
 }
@@ -180,13 +180,13 @@ fn limits_counts_and_deltas_that_disagree_are_invalid() {
     for codec in Codec::ALL {
         for (at, value) in [(57, 0), (57, -1), (57, 2), (57, 4), (57, i32::MAX), (23, 1), (23, 3), (23, -1)] {
             let bytes = patched(batch(codec, 3), at, &i32::to_be_bytes(value));
-            assert_eq!(kind(&bytes), WalkErrorKind::InvalidRecord, "{codec}: {value} at {at}");
+            assert_eq!(kind(&bytes), ValidationErrorKind::InvalidRecord, "{codec}: {value} at {at}");
         }
         // Count and last offset delta agree with each other, but not with the records.
         for count in [2i32, 4] {
             let bytes = patched(batch(codec, 3), 57, &count.to_be_bytes());
             let bytes = patched(bytes, 23, &(count - 1).to_be_bytes());
-            assert_eq!(kind(&bytes), WalkErrorKind::InvalidRecord, "{codec}: {count}");
+            assert_eq!(kind(&bytes), ValidationErrorKind::InvalidRecord, "{codec}: {count}");
         }
     }
 }
@@ -198,21 +198,24 @@ fn limits_offset_deltas_out_of_step_name_the_record() {
     builder.append_at(5, NOW_MS, None, None, []);
     let bytes = patched(builder.build().unwrap().to_vec(), 23, &1i32.to_be_bytes());
     let error = refused(&bytes, &rules());
-    assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+    assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert_eq!(error.record_errors.len(), 1);
     assert_eq!(error.record_errors[0].index, 1);
 }
 
 #[test]
 fn limits_a_base_offset_other_than_zero_is_invalid() {
-    assert_eq!(kind(&patched(batch(Codec::None, 1), 0, &1i64.to_be_bytes())), WalkErrorKind::InvalidRecord);
+    assert_eq!(
+        kind(&patched(batch(Codec::None, 1), 0, &1i64.to_be_bytes())),
+        ValidationErrorKind::InvalidRecord
+    );
 }
 
 #[test]
 fn limits_a_clients_control_bit_is_invalid() {
     let marker = BatchBuilder::end_marker(ProducerId(1), ProducerEpoch(0), NOW_MS, true, 0).unwrap();
     let error = refused(&marker, &rules());
-    assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+    assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert!(error.message.contains("control"), "{error}");
 }
 
@@ -221,12 +224,12 @@ fn limits_codecs_that_do_not_exist_and_garbage_are_invalid() {
     for id in [5u8, 6, 7] {
         let bytes = patched(batch(Codec::None, 1), ATTRIBUTES_AT + 1, &[id]);
         let error = refused(&bytes, &rules());
-        assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+        assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
         assert!(error.message.contains(&id.to_string()), "{error}");
     }
     for id in 1u8..=4 {
         let bytes = patched(batch(Codec::None, 1), ATTRIBUTES_AT + 1, &[id]);
-        assert_eq!(kind(&bytes), WalkErrorKind::InvalidRecord, "codec {id} over plain bytes");
+        assert_eq!(kind(&bytes), ValidationErrorKind::InvalidRecord, "codec {id} over plain bytes");
     }
 }
 
@@ -235,7 +238,7 @@ fn limits_nested_compression_is_only_bytes() {
     let inner = batch(Codec::Gzip, 3);
     let mut builder = BatchBuilder::new(Codec::Gzip.into());
     builder.append(NOW_MS, None, Some(&inner), []);
-    let validated = walk(&builder.build().unwrap(), &rules(), &mut Scratch::new()).unwrap();
+    let validated = validate(&builder.build().unwrap(), &rules(), &mut Scratch::new()).unwrap();
     assert_eq!(validated.header.record_count, 1);
 }
 
@@ -243,13 +246,13 @@ fn limits_nested_compression_is_only_bytes() {
 fn limits_timestamps_beyond_the_limit_name_their_records() {
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(codec.into());
-        let rules = WalkRules { timestamp_before_max_ms: 1_000, ..rules() };
+        let rules = ValidationRules { timestamp_before_max_ms: 1_000, ..rules() };
         for timestamp in [NOW_MS, NOW_MS + 3_600_001, -1, NOW_MS - 1_001, NOW_MS - 1_000, NOW_MS + 3_600_000]
         {
             builder.append(timestamp, None, Some(b"v"), []);
         }
         let error = refused(&builder.build().unwrap(), &rules);
-        assert_eq!(error.kind, WalkErrorKind::InvalidTimestamp);
+        assert_eq!(error.kind, ValidationErrorKind::InvalidTimestamp);
         let blamed: Vec<_> = error.record_errors.iter().map(|record| record.index).collect();
         assert_eq!(blamed, [1, 3], "{codec}");
     }
@@ -257,13 +260,13 @@ fn limits_timestamps_beyond_the_limit_name_their_records() {
 
 #[test]
 fn record_errors_are_limited_when_every_record_is_invalid() {
-    let rules = WalkRules { key_required: true, ..rules() };
+    let rules = ValidationRules { key_required: true, ..rules() };
     let mut builder = BatchBuilder::new(Codec::Zstd.into());
     for _ in 0..5_000 {
         builder.append(NOW_MS, None, None, []);
     }
     let error = refused(&builder.build().unwrap(), &rules);
-    assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+    assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert_eq!(error.record_errors.len(), RECORD_ERRORS_MAX);
     assert!(error.message.contains("5000 of 5000"), "{error}");
 }
@@ -273,7 +276,7 @@ fn limits_a_max_timestamp_that_lies_is_stamped_right() {
     for codec in Codec::ALL {
         let lying = patched(batch(codec, 9), MAX_TIMESTAMP_AT, &(NOW_MS + 900).to_be_bytes());
         let mut scratch = Scratch::new();
-        let validated = walk(&lying, &rules(), &mut scratch).unwrap();
+        let validated = validate(&lying, &rules(), &mut scratch).unwrap();
         assert_eq!(validated.rewrite, Rewrite::Stamp);
         let mended = rewrite(&lying, &validated, &rules(), &mut scratch).unwrap();
         assert_eq!(mended, batch(codec, 9), "{codec}");
@@ -282,9 +285,9 @@ fn limits_a_max_timestamp_that_lies_is_stamped_right() {
 
 #[test]
 fn limits_log_append_time_is_stamped_in_place() {
-    let rules = WalkRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
+    let rules = ValidationRules { timestamp_type: TimestampType::LogAppendTime, ..rules() };
     let mut bytes = batch(Codec::Gzip, 9);
-    let validated = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
+    let validated = validate(&bytes, &rules, &mut Scratch::new()).unwrap();
     assert_eq!((validated.rewrite, validated.offset_delta_of_max_timestamp), (Rewrite::Stamp, 8));
     stamp(&mut bytes, validated.timestamp_type, validated.max_timestamp_ms);
     let batch = BatchRef::first(&bytes).unwrap();
@@ -296,7 +299,7 @@ fn limits_log_append_time_is_stamped_in_place() {
         assert_eq!(record.unwrap().timestamp_ms, NOW_MS);
     }
     // The bit is rejected from a producer.
-    assert_eq!(refused(&bytes, &rules).kind, WalkErrorKind::InvalidTimestamp);
+    assert_eq!(refused(&bytes, &rules).kind, ValidationErrorKind::InvalidTimestamp);
 }
 
 #[test]
@@ -304,9 +307,9 @@ fn limits_another_codec_than_the_topics_is_recompressed() {
     let mut scratch = Scratch::new();
     for from in Codec::ALL {
         for to in Codec::ALL {
-            let rules = WalkRules { compression: Some(to.into()), ..rules() };
+            let rules = ValidationRules { compression: Some(to.into()), ..rules() };
             let bytes = batch(from, 40);
-            let validated = walk(&bytes, &rules, &mut scratch).unwrap();
+            let validated = validate(&bytes, &rules, &mut scratch).unwrap();
             let expected = if from == to { Rewrite::None } else { Rewrite::Recompress(to.into()) };
             assert_eq!(validated.rewrite, expected);
             let out = rewrite(&bytes, &validated, &rules, &mut scratch).unwrap();
@@ -328,26 +331,26 @@ fn a_producer_id_requires_a_sequence_number() {
         builder.append(NOW_MS, None, None, []);
         builder.build().unwrap()
     };
-    assert!(walk(&by(0), &rules(), &mut Scratch::new()).is_ok());
-    assert_eq!(kind(&by(-1)), WalkErrorKind::InvalidRecord);
+    assert!(validate(&by(0), &rules(), &mut Scratch::new()).is_ok());
+    assert_eq!(kind(&by(-1)), ValidationErrorKind::InvalidRecord);
 }
 
 #[test]
 fn zstd_in_old_versions_and_oversized_batches_are_rejected() {
     let bytes = batch(Codec::Zstd, 2);
-    let no_zstd = WalkRules { zstd_allowed: false, ..rules() };
-    assert_eq!(refused(&bytes, &no_zstd).kind, WalkErrorKind::UnsupportedCompressionType);
-    let small = WalkRules { batch_bytes_max: bytes.len() - 1, ..rules() };
-    assert_eq!(refused(&bytes, &small).kind, WalkErrorKind::RecordTooLarge);
-    let exact = WalkRules { batch_bytes_max: bytes.len(), ..rules() };
-    assert!(walk(&bytes, &exact, &mut Scratch::new()).is_ok());
+    let no_zstd = ValidationRules { zstd_allowed: false, ..rules() };
+    assert_eq!(refused(&bytes, &no_zstd).kind, ValidationErrorKind::UnsupportedCompressionType);
+    let small = ValidationRules { batch_bytes_max: bytes.len() - 1, ..rules() };
+    assert_eq!(refused(&bytes, &small).kind, ValidationErrorKind::RecordTooLarge);
+    let exact = ValidationRules { batch_bytes_max: bytes.len(), ..rules() };
+    assert!(validate(&bytes, &exact, &mut Scratch::new()).is_ok());
 }
 
 #[test]
 fn limits_records_that_break_the_grammar_are_invalid() {
     // length 6, attributes, deltas, null key, null value, no headers: the valid baseline.
     let good = [0x0c, 0, 0, 0, 1, 1, 0];
-    assert!(walk(&raw_batch(&good, 1), &rules(), &mut Scratch::new()).is_ok());
+    assert!(validate(&raw_batch(&good, 1), &rules(), &mut Scratch::new()).is_ok());
     let bent: &[(&str, &[u8])] = &[
         ("length beyond the batch", &[0x0e, 0, 0, 0, 1, 1, 0]),
         ("length too short", &[0x0a, 0, 0, 0, 1, 1, 0]),
@@ -367,10 +370,10 @@ fn limits_records_that_break_the_grammar_are_invalid() {
     for (what, records) in bent {
         for codec in Codec::ALL {
             let plain = raw_batch(records, 1);
-            let limits = InflateLimits::default();
+            let limits = DecompressionLimits::default();
             let packed =
                 super::super::recompress(&plain, codec.into(), &limits, &mut Scratch::new()).unwrap();
-            assert_eq!(kind(&packed), WalkErrorKind::InvalidRecord, "{what}, {codec}");
+            assert_eq!(kind(&packed), ValidationErrorKind::InvalidRecord, "{what}, {codec}");
             // The reader finds the same, and does not panic.
             let batch = BatchRef::first(&packed).unwrap();
             let mut scratch = Scratch::new();
@@ -417,8 +420,8 @@ proptest! {
             builder.append(spec.timestamp, spec.key.as_deref(), spec.value.as_deref(), headers);
         }
         let mut bytes = builder.build().unwrap().to_vec();
-        let rules = WalkRules { timestamp_after_max_ms: i64::MAX, ..rules() };
-        let validated = walk(&bytes, &rules, &mut Scratch::new()).unwrap();
+        let rules = ValidationRules { timestamp_after_max_ms: i64::MAX, ..rules() };
+        let validated = validate(&bytes, &rules, &mut Scratch::new()).unwrap();
         prop_assert_eq!(validated.rewrite, Rewrite::None);
         super::super::assign_offsets(&mut bytes, Offset(base), LeaderEpoch(3));
         let batch = super::super::Batch::first(&bytes.clone().into()).unwrap();
@@ -445,10 +448,10 @@ proptest! {
         let mut bytes = raw_batch(&tail, count);
         bytes[ATTRIBUTES_AT + 1] = which;
         seal(&mut bytes);
-        let validated = walk(&bytes, &rules(), &mut Scratch::new());
+        let validated = validate(&bytes, &rules(), &mut Scratch::new());
         let mut scratch = Scratch::new();
         for batch in batches(&bytes).flatten() {
-            let mut read = batch.records(&InflateLimits::default(), &mut scratch);
+            let mut read = batch.records(&DecompressionLimits::default(), &mut scratch);
             let mut seen = 0;
             while let Some(Some(Ok(_))) = read.as_mut().ok().map(|records| records.next()) {
                 seen += 1;
@@ -465,12 +468,12 @@ fn a_record_that_is_too_large_once_decompressed_is_rejected() {
     builder.append(0, None, Some(&vec![0; 10_000]), []);
     let batch = builder.build().unwrap();
     let walk_with = |record_bytes_max| {
-        let rules = WalkRules { record_bytes_max, ..WalkRules::default() };
-        walk(&batch, &rules, &mut Scratch::default())
+        let rules = ValidationRules { record_bytes_max, ..ValidationRules::default() };
+        validate(&batch, &rules, &mut Scratch::default())
     };
     assert!(walk_with(10_100).is_ok());
     let error = walk_with(9_999).unwrap_err();
-    assert_eq!(error.kind, WalkErrorKind::InvalidRecord);
+    assert_eq!(error.kind, ValidationErrorKind::InvalidRecord);
     assert!(error.to_string().contains("record 1 is 10"), "{error}");
 }
 

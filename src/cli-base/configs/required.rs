@@ -20,9 +20,9 @@ const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// All settings of a topic, a group or a broker.
 #[derive(Default)]
-pub struct Settings(Vec<ConfigView>);
+pub struct ResourceConfigs(Vec<ConfigView>);
 
-impl Settings {
+impl ResourceConfigs {
     /// Asks `broker`, or any.
     pub async fn of(
         cluster: &Cluster,
@@ -127,10 +127,10 @@ pub async fn has_topic(cluster: &Cluster, name: &str) -> Result<bool, ClientErro
 
 /// Waits until every broker that answers shows a value.
 async fn await_propagation(cluster: &Cluster, resource: (ConfigResourceType, &str), key: &str, value: &str) {
-    let deadline = cluster.clock().elapsed() + cluster.options().patience;
+    let deadline = cluster.clock().elapsed() + cluster.options().liveness_timeout;
     for &broker in cluster.latest().brokers.keys() {
         while cluster.clock().elapsed() < deadline {
-            match Settings::of(cluster, resource, Some(broker)).await {
+            match ResourceConfigs::of(cluster, resource, Some(broker)).await {
                 Ok(settings) if settings.is(key, value) => break,
                 Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => break,
                 _ => cluster.clock().wait(PROPAGATION_POLL_INTERVAL).await,

@@ -18,12 +18,12 @@ const ROOT: NodeId = 0;
 
 #[derive(Debug, Clone)]
 enum Node {
-    Folder(Folder),
+    Directory(Directory),
     File(File),
 }
 
 #[derive(Debug, Clone, Default)]
-struct Folder {
+struct Directory {
     live: BTreeMap<String, NodeId>,
     durable: BTreeMap<String, NodeId>,
 }
@@ -59,13 +59,13 @@ fn names(path: &Path) -> impl Iterator<Item = &str> {
 
 impl Tree {
     pub(super) fn new() -> Self {
-        let root = Arc::new(Node::Folder(Folder::default()));
+        let root = Arc::new(Node::Directory(Directory::default()));
         Self { nodes: BTreeMap::from([(ROOT, root)]), next: ROOT + 1, unsynced: Vec::new() }
     }
 
-    fn folder(&self, id: NodeId) -> io::Result<&Folder> {
+    fn dir(&self, id: NodeId) -> io::Result<&Directory> {
         match self.nodes.get(&id).map(|node| &**node) {
-            Some(Node::Folder(folder)) => Ok(folder),
+            Some(Node::Directory(dir)) => Ok(dir),
             Some(Node::File(_)) => Err(errno(libc::ENOTDIR)),
             None => Err(errno(libc::ENOENT)),
         }
@@ -74,7 +74,7 @@ impl Tree {
     pub(super) fn file(&self, id: NodeId) -> io::Result<&File> {
         match self.nodes.get(&id).map(|node| &**node) {
             Some(Node::File(file)) => Ok(file),
-            Some(Node::Folder(_)) => Err(errno(libc::EISDIR)),
+            Some(Node::Directory(_)) => Err(errno(libc::EISDIR)),
             None => Err(errno(libc::ENOENT)),
         }
     }
@@ -82,7 +82,7 @@ impl Tree {
     pub(super) fn file_mut(&mut self, id: NodeId) -> io::Result<&mut File> {
         match self.nodes.get_mut(&id).map(Arc::make_mut) {
             Some(Node::File(file)) => Ok(file),
-            Some(Node::Folder(_)) => Err(errno(libc::EISDIR)),
+            Some(Node::Directory(_)) => Err(errno(libc::EISDIR)),
             None => Err(errno(libc::ENOENT)),
         }
     }
@@ -91,7 +91,7 @@ impl Tree {
     pub(super) fn find(&self, path: &Path) -> io::Result<Option<NodeId>> {
         let mut id = ROOT;
         for name in names(path) {
-            match self.folder(id)?.live.get(name) {
+            match self.dir(id)?.live.get(name) {
                 Some(next) => id = *next,
                 None => return Ok(None),
             }
@@ -105,38 +105,38 @@ impl Tree {
 
     fn parent(&self, path: &Path) -> io::Result<(NodeId, String)> {
         let name = names(path).last().ok_or_else(|| errno(libc::EINVAL))?;
-        let folder = self.existing(path.parent().unwrap_or(Path::new("/")))?;
-        self.folder(folder)?;
-        Ok((folder, name.to_owned()))
+        let dir = self.existing(path.parent().unwrap_or(Path::new("/")))?;
+        self.dir(dir)?;
+        Ok((dir, name.to_owned()))
     }
 
-    pub(super) fn is_folder(&self, id: NodeId) -> bool {
-        self.folder(id).is_ok()
+    pub(super) fn is_dir(&self, id: NodeId) -> bool {
+        self.dir(id).is_ok()
     }
 
     /// Each entry's name, and whether it is a directory.
     pub(super) fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {
-        let folder = self.folder(self.existing(path)?)?;
-        Ok(folder.live.iter().map(|(name, id)| (name.clone(), self.is_folder(*id))).collect())
+        let dir = self.dir(self.existing(path)?)?;
+        Ok(dir.live.iter().map(|(name, id)| (name.clone(), self.is_dir(*id))).collect())
     }
 
     fn apply(&mut self, change: Change) {
-        for (folder, name, target) in &change {
-            let Some(Node::Folder(folder)) = self.nodes.get_mut(folder).map(Arc::make_mut) else { continue };
+        for (dir, name, target) in &change {
+            let Some(Node::Directory(dir)) = self.nodes.get_mut(dir).map(Arc::make_mut) else { continue };
             match target {
-                Some(id) => drop(folder.live.insert(name.clone(), *id)),
-                None => drop(folder.live.remove(name)),
+                Some(id) => drop(dir.live.insert(name.clone(), *id)),
+                None => drop(dir.live.remove(name)),
             }
         }
         self.unsynced.push(Arc::new(change));
     }
 
     fn add(&mut self, path: &Path, node: Node) -> io::Result<NodeId> {
-        let (folder, name) = self.parent(path)?;
+        let (dir, name) = self.parent(path)?;
         let id = self.next;
         self.next += 1;
         self.nodes.insert(id, Arc::new(node));
-        self.apply(vec![(folder, name, Some(id))]);
+        self.apply(vec![(dir, name, Some(id))]);
         Ok(id)
     }
 
@@ -144,38 +144,38 @@ impl Tree {
         self.add(path, Node::File(File { contents: Contents::default(), modified_ms: now_ms }))
     }
 
-    pub(super) fn create_folder(&mut self, path: &Path) -> io::Result<NodeId> {
-        self.add(path, Node::Folder(Folder::default()))
+    pub(super) fn create_dir(&mut self, path: &Path) -> io::Result<NodeId> {
+        self.add(path, Node::Directory(Directory::default()))
     }
 
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let id = self.existing(from)?;
-        let ((old_folder, old_name), (folder, name)) = (self.parent(from)?, self.parent(to)?);
+        let ((old_dir, old_name), (dir, name)) = (self.parent(from)?, self.parent(to)?);
         if let Some(there) = self.find(to)?
-            && self.folder(there).is_ok_and(|there| !there.live.is_empty())
+            && self.dir(there).is_ok_and(|there| !there.live.is_empty())
         {
             return Err(errno(libc::ENOTEMPTY));
         }
-        self.apply(vec![(old_folder, old_name, None), (folder, name, Some(id))]);
+        self.apply(vec![(old_dir, old_name, None), (dir, name, Some(id))]);
         Ok(())
     }
 
     /// Removes an entry. A directory must be empty.
     pub(super) fn unlink(&mut self, path: &Path) -> io::Result<()> {
         let id = self.existing(path)?;
-        if self.folder(id).is_ok_and(|folder| !folder.live.is_empty()) {
+        if self.dir(id).is_ok_and(|dir| !dir.live.is_empty()) {
             return Err(errno(libc::ENOTEMPTY));
         }
-        let (folder, name) = self.parent(path)?;
-        self.apply(vec![(folder, name, None)]);
+        let (dir, name) = self.parent(path)?;
+        self.apply(vec![(dir, name, None)]);
         Ok(())
     }
 
-    pub(super) fn sync_folder(&mut self, path: &Path) -> io::Result<()> {
+    pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         let id = self.existing(path)?;
-        self.folder(id)?;
-        if let Some(Node::Folder(folder)) = self.nodes.get_mut(&id).map(Arc::make_mut) {
-            folder.durable = folder.live.clone();
+        self.dir(id)?;
+        if let Some(Node::Directory(dir)) = self.nodes.get_mut(&id).map(Arc::make_mut) {
+            dir.durable = dir.live.clone();
         }
         self.forget_unsynced_names(id);
         Ok(())
@@ -190,8 +190,8 @@ impl Tree {
 
     fn forget_unsynced_names(&mut self, id: NodeId) {
         for change in &mut self.unsynced {
-            if change.iter().any(|(folder, ..)| *folder == id) {
-                Arc::make_mut(change).retain(|(folder, ..)| *folder != id);
+            if change.iter().any(|(dir, ..)| *dir == id) {
+                Arc::make_mut(change).retain(|(dir, ..)| *dir != id);
             }
         }
         self.unsynced.retain(|change| !change.is_empty());
@@ -206,8 +206,8 @@ impl Tree {
         let mut survivor = self.clone();
         survivor.unsynced.clear();
         for node in survivor.nodes.values_mut() {
-            if let Node::Folder(folder) = Arc::make_mut(node) {
-                folder.live = folder.durable.clone();
+            if let Node::Directory(dir) = Arc::make_mut(node) {
+                dir.live = dir.durable.clone();
             }
         }
         for change in self.surviving_changes(survival, &mut random) {
@@ -217,7 +217,7 @@ impl Tree {
         survivor.keep_reachable();
         for node in survivor.nodes.values_mut() {
             match Arc::make_mut(node) {
-                Node::Folder(folder) => folder.durable = folder.live.clone(),
+                Node::Directory(dir) => dir.durable = dir.live.clone(),
                 Node::File(file) => file.contents = file.contents.survive(survival, &mut random),
             }
         }
@@ -245,8 +245,8 @@ impl Tree {
         let mut reached = BTreeSet::from([ROOT]);
         let mut next = vec![ROOT];
         while let Some(id) = next.pop() {
-            let Ok(folder) = self.folder(id) else { continue };
-            let children: Vec<NodeId> = folder.live.values().copied().collect();
+            let Ok(dir) = self.dir(id) else { continue };
+            let children: Vec<NodeId> = dir.live.values().copied().collect();
             next.extend(children.into_iter().filter(|child| reached.insert(*child)));
         }
         self.nodes.retain(|id, _| reached.contains(id));

@@ -59,7 +59,7 @@ impl Failure {
 
 /// The file system during one modifying call.
 #[derive(Clone)]
-pub struct Moment {
+pub struct CrashPoint {
     /// The number of modifying calls, including this one.
     pub change: u64,
     /// The operation and its path.
@@ -67,21 +67,21 @@ pub struct Moment {
     tree: Arc<Tree>,
 }
 
-impl fmt::Debug for Moment {
+impl fmt::Debug for CrashPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "change {}: {}", self.change, self.call)
     }
 }
 
-impl Moment {
+impl CrashPoint {
     /// The disk after a power failure at this point.
     #[must_use]
-    pub fn restart(&self, survival: Survival) -> Arc<HostileDisk> {
-        HostileDisk::over(self.tree.survive(survival))
+    pub fn restart(&self, survival: Survival) -> Arc<FaultyDisk> {
+        FaultyDisk::over(self.tree.survive(survival))
     }
 }
 
-pub struct HostileDisk {
+pub struct FaultyDisk {
     state: Arc<Mutex<State>>,
     stats: Arc<DiskStats>,
     now_ms: Arc<AtomicI64>,
@@ -92,7 +92,7 @@ struct State {
     changes: u64,
     calls: u64,
     syncs: u64,
-    moments: Option<Vec<Moment>>,
+    crash_points: Option<Vec<CrashPoint>>,
     failing: Option<(u64, Failure)>,
     /// The call that was made to fail.
     failed: Option<String>,
@@ -103,13 +103,13 @@ struct State {
     space: DiskSpace,
 }
 
-impl fmt::Debug for HostileDisk {
+impl fmt::Debug for FaultyDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "FaultyDisk after {} changes", self.changes())
     }
 }
 
-impl HostileDisk {
+impl FaultyDisk {
     #[must_use]
     pub fn new() -> Arc<Self> {
         Self::over(Tree::new())
@@ -121,7 +121,7 @@ impl HostileDisk {
             changes: 0,
             calls: 0,
             syncs: 0,
-            moments: None,
+            crash_points: None,
             failing: None,
             failed: None,
             dead: Vec::new(),
@@ -134,20 +134,20 @@ impl HostileDisk {
 
     /// Starts recording a [`CrashPoint`] for every change.
     pub fn record(&self) {
-        self.state.lock().moments.get_or_insert_default();
+        self.state.lock().crash_points.get_or_insert_default();
     }
 
     /// Stops recording. The last crash point is the current state.
     #[must_use]
-    pub fn moments(&self) -> Vec<Moment> {
+    pub fn crash_points(&self) -> Vec<CrashPoint> {
         let mut state = self.state.lock();
-        let mut moments = state.moments.take().unwrap_or_default();
-        moments.push(Moment {
+        let mut crash_points = state.crash_points.take().unwrap_or_default();
+        crash_points.push(CrashPoint {
             change: state.changes + 1,
             call: "the end".to_owned(),
             tree: Arc::new(state.tree.clone()),
         });
-        moments
+        crash_points
     }
 
     /// The disk after a power failure now. This disk and its open files are unaffected.
@@ -221,14 +221,14 @@ impl HostileDisk {
 
     /// All files under a directory, sorted by path.
     #[must_use]
-    pub fn files(&self, folder: &Path) -> Vec<PathBuf> {
+    pub fn files(&self, dir: &Path) -> Vec<PathBuf> {
         let state = self.state.lock();
         let mut found = Vec::new();
-        let mut folders = vec![folder.to_owned()];
-        while let Some(folder) = folders.pop() {
-            for (name, is_folder) in state.tree.list(&folder).unwrap_or_default() {
-                let path = folder.join(name);
-                if is_folder { folders.push(path) } else { found.push(path) }
+        let mut dirs = vec![dir.to_owned()];
+        while let Some(dir) = dirs.pop() {
+            for (name, is_dir) in state.tree.list(&dir).unwrap_or_default() {
+                let path = dir.join(name);
+                if is_dir { dirs.push(path) } else { found.push(path) }
             }
         }
         found.sort();
@@ -272,9 +272,9 @@ impl State {
     }
 
     fn note(&mut self, what: &str, path: &Path) {
-        if let Some(moments) = &mut self.moments {
+        if let Some(crash_points) = &mut self.crash_points {
             let call = format!("{what} {}", path.display());
-            moments.push(Moment { change: self.changes, call, tree: Arc::new(self.tree.clone()) });
+            crash_points.push(CrashPoint { change: self.changes, call, tree: Arc::new(self.tree.clone()) });
         }
     }
 
@@ -314,11 +314,11 @@ impl State {
         }
     }
 
-    fn remove_folder(&mut self, path: &Path) -> io::Result<()> {
-        for (name, is_folder) in self.tree.list(path)? {
+    fn remove_dir(&mut self, path: &Path) -> io::Result<()> {
+        for (name, is_dir) in self.tree.list(path)? {
             let child = path.join(name);
-            if is_folder {
-                self.remove_folder(&child)?;
+            if is_dir {
+                self.remove_dir(&child)?;
             } else {
                 self.change_names("remove", &child, |tree| tree.unlink(&child))?;
             }
@@ -351,18 +351,18 @@ impl State {
         Ok(())
     }
 
-    fn sync_folder(&mut self, path: &Path) -> io::Result<()> {
+    fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         self.syncs += 1;
         if let Err(number) = self.change("sync", path) {
             self.tree.lose_names(path)?;
             return Err(errno(number));
         }
         self.note("sync", path);
-        self.tree.sync_folder(path)
+        self.tree.sync_dir(path)
     }
 }
 
-impl Disk for HostileDisk {
+impl Disk for FaultyDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let id = self.state.lock().open(path, access, self.now_ms.load(Ordering::Relaxed))?;
         let kind = FileKind::of(path);
@@ -377,11 +377,11 @@ impl Disk for HostileDisk {
         }))
     }
 
-    fn list(&self, folder: &Path) -> io::Result<Vec<DirectoryEntry>> {
+    fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
         let mut state = self.state.lock();
-        state.read_call("list", folder)?;
-        let names = state.tree.list(folder)?;
-        Ok(names.into_iter().map(|(name, is_folder)| DirectoryEntry { name, is_folder }).collect())
+        state.read_call("list", dir)?;
+        let names = state.tree.list(dir)?;
+        Ok(names.into_iter().map(|(name, is_dir)| DirectoryEntry { name, is_dir }).collect())
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
@@ -394,15 +394,15 @@ impl Disk for HostileDisk {
         }))
     }
 
-    fn create_folder(&self, path: &Path) -> io::Result<()> {
+    fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
         let mut above: Vec<&Path> = path.ancestors().collect();
         above.reverse();
-        for folder in above {
-            match state.tree.find(folder)? {
-                Some(id) if state.tree.is_folder(id) => {}
+        for dir in above {
+            match state.tree.find(dir)? {
+                Some(id) if state.tree.is_dir(id) => {}
                 Some(_) => return Err(errno(libc::EEXIST)),
-                None => drop(state.change_names("create", folder, |tree| tree.create_folder(folder))?),
+                None => drop(state.change_names("create", dir, |tree| tree.create_dir(dir))?),
             }
         }
         Ok(())
@@ -420,16 +420,16 @@ impl Disk for HostileDisk {
         }
     }
 
-    fn remove_folder(&self, path: &Path) -> io::Result<()> {
+    fn remove_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.state.lock();
         match state.tree.find(path)? {
-            Some(_) => state.remove_folder(path),
+            Some(_) => state.remove_dir(path),
             None => state.read_call("remove", path).map(drop),
         }
     }
 
-    fn sync_dir(&self, folder: &Path) -> io::Result<()> {
-        self.state.lock().sync_folder(folder)
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        self.state.lock().sync_dir(dir)
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -443,9 +443,9 @@ impl Disk for HostileDisk {
         Ok(Box::new(FaultyLock { id, state: Arc::clone(&self.state) }))
     }
 
-    fn space(&self, folder: &Path) -> io::Result<DiskSpace> {
+    fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
         let mut state = self.state.lock();
-        state.read_call("statvfs", folder)?;
+        state.read_call("statvfs", dir)?;
         Ok(state.space)
     }
 
@@ -559,18 +559,18 @@ mod tests {
     const ALL: [Survival; 5] =
         [Survival::Nothing, Survival::Everything, Survival::Names, Survival::Contents, Survival::Torn(7)];
 
-    fn write(disk: &HostileDisk, path: &str, bytes: &[u8]) -> Arc<dyn DiskFile> {
+    fn write(disk: &FaultyDisk, path: &str, bytes: &[u8]) -> Arc<dyn DiskFile> {
         let file = disk.open(Path::new(path), Access::Create).unwrap();
         file.write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
         file
     }
 
-    fn read(disk: &HostileDisk, path: &str) -> Option<Vec<u8>> {
+    fn read(disk: &FaultyDisk, path: &str) -> Option<Vec<u8>> {
         read_small(disk, Path::new(path)).unwrap()
     }
 
-    fn folder(disk: &HostileDisk, path: &str) {
-        disk.create_folder(Path::new(path)).unwrap();
+    fn dir(disk: &FaultyDisk, path: &str) {
+        disk.create_dir(Path::new(path)).unwrap();
         for above in Path::new(path).ancestors() {
             disk.sync_dir(above).unwrap();
         }
@@ -578,8 +578,8 @@ mod tests {
 
     #[test]
     fn a_file_needs_its_own_sync_and_that_of_its_directory() {
-        let disk = HostileDisk::new();
-        folder(&disk, "/a");
+        let disk = FaultyDisk::new();
+        dir(&disk, "/a");
         let file = write(&disk, "/a/x", b"x");
         let after = |survival| read(&disk.restart(survival), "/a/x");
         assert_eq!(after(Survival::Nothing), None);
@@ -595,46 +595,46 @@ mod tests {
 
     #[test]
     fn a_replaced_file_is_old_or_new_at_every_moment() {
-        let disk = HostileDisk::new();
-        folder(&disk, "/a");
+        let disk = FaultyDisk::new();
+        dir(&disk, "/a");
         replace_file(&*disk, Path::new("/a/x"), b"old").unwrap();
         disk.record();
         replace_file(&*disk, Path::new("/a/x"), b"newer").unwrap();
-        let moments = disk.moments();
-        assert_eq!(moments.len(), 6, "{moments:?}");
-        for moment in &moments {
+        let crash_points = disk.crash_points();
+        assert_eq!(crash_points.len(), 6, "{crash_points:?}");
+        for moment in &crash_points {
             for survival in ALL.into_iter().chain((0..50).map(Survival::Seeded)) {
                 let found = read(&moment.restart(survival), "/a/x").unwrap();
                 assert!(found == b"old" || found == b"newer", "{moment:?} {survival:?}: {found:?}");
             }
         }
-        let last = moments.last().unwrap().restart(Survival::Nothing);
+        let last = crash_points.last().unwrap().restart(Survival::Nothing);
         assert_eq!(read(&last, "/a/x").as_deref(), Some(&b"newer"[..]));
     }
 
     #[test]
     fn directories_are_removed_entry_by_entry() {
-        let disk = HostileDisk::new();
-        folder(&disk, "/a/b");
+        let disk = FaultyDisk::new();
+        dir(&disk, "/a/b");
         for path in ["/a/b/x", "/a/b/y"] {
             write(&disk, path, b"1").sync().unwrap();
         }
         disk.sync_dir(Path::new("/a/b")).unwrap();
         disk.record();
-        disk.remove_folder(Path::new("/a/b")).unwrap();
-        disk.remove_folder(Path::new("/a/b")).unwrap();
-        let moments = disk.moments();
-        assert_eq!(moments.len(), 4);
-        let after = moments[1].restart(Survival::Everything);
+        disk.remove_dir(Path::new("/a/b")).unwrap();
+        disk.remove_dir(Path::new("/a/b")).unwrap();
+        let crash_points = disk.crash_points();
+        assert_eq!(crash_points.len(), 4);
+        let after = crash_points[1].restart(Survival::Everything);
         assert_eq!(after.files(Path::new("/")).len(), 0);
-        let lost = moments[3].restart(Survival::Nothing);
+        let lost = crash_points[3].restart(Survival::Nothing);
         assert_eq!(lost.files(Path::new("/")).len(), 2);
     }
 
     #[test]
     fn a_lock_is_exclusive_until_released() {
-        let disk = HostileDisk::new();
-        folder(&disk, "/a");
+        let disk = FaultyDisk::new();
+        dir(&disk, "/a");
         let path = Path::new("/a/.lock");
         let held = disk.lock(path).unwrap();
         assert!(matches!(disk.lock(path), Err(LockError::Held { .. })));
@@ -644,8 +644,8 @@ mod tests {
 
     #[test]
     fn the_nth_call_fails_once() {
-        let disk = HostileDisk::new();
-        folder(&disk, "/a");
+        let disk = FaultyDisk::new();
+        dir(&disk, "/a");
         let file = write(&disk, "/a/x", b"0123456789");
         disk.fail_call(2, Failure::EIO);
         assert_eq!(file.len().unwrap(), 10);

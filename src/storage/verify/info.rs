@@ -69,7 +69,7 @@ pub struct KnownQuorum {
 
 /// The cluster metadata that a log directory can be checked against.
 #[derive(Debug, Clone, Default)]
-pub struct Known {
+pub struct KnownMetadata {
     pub topics: BTreeMap<String, KnownTopic>,
     pub brokers: BTreeMap<i32, KnownBroker>,
     pub quorum: KnownQuorum,
@@ -81,7 +81,7 @@ pub struct Known {
     pub missing: BTreeSet<TopicPartition>,
 }
 
-impl Known {
+impl KnownMetadata {
     #[must_use]
     pub fn topic(&self, partition: &TopicPartition) -> Option<&KnownTopic> {
         self.topics.get(partition.topic.as_str())
@@ -114,7 +114,7 @@ impl Known {
 pub(super) type Offsets = Option<BTreeMap<TopicPartition, Offset>>;
 
 #[derive(Debug)]
-pub struct Facts {
+pub struct DirectoryInfo {
     pub(super) path: PathBuf,
     pub(super) state: State,
     pub(super) meta: Option<MetaProperties>,
@@ -126,9 +126,9 @@ pub struct Facts {
     pub(super) files: u64,
 }
 
-impl Facts {
-    pub fn read(disk: &dyn Disk, path: &Path, known: Option<&Known>) -> io::Result<Self> {
-        let mut facts = Self {
+impl DirectoryInfo {
+    pub fn read(disk: &dyn Disk, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
+        let mut info = Self {
             path: path.to_owned(),
             state: state_of(disk, path)?,
             meta: None,
@@ -139,14 +139,14 @@ impl Facts {
             findings: Findings::default(),
             files: 0,
         };
-        facts.recovery_points = facts.offsets(disk, RECOVERY_POINT_FILE)?;
-        facts.high_watermarks = facts.offsets(disk, HIGH_WATERMARK_FILE)?;
-        facts.log_starts = facts.offsets(disk, LOG_START_OFFSET_FILE)?;
-        facts.cleaned = facts.offsets(disk, CLEANER_OFFSET_FILE)?;
-        facts.read_meta(disk, known)?;
-        facts.read_mark(disk, known)?;
-        facts.read_lock(disk)?;
-        Ok(facts)
+        info.recovery_points = info.offsets(disk, RECOVERY_POINT_FILE)?;
+        info.high_watermarks = info.offsets(disk, HIGH_WATERMARK_FILE)?;
+        info.log_starts = info.offsets(disk, LOG_START_OFFSET_FILE)?;
+        info.cleaned = info.offsets(disk, CLEANER_OFFSET_FILE)?;
+        info.read_meta(disk, known)?;
+        info.read_mark(disk, known)?;
+        info.read_lock(disk)?;
+        Ok(info)
     }
 
     #[must_use]
@@ -179,7 +179,7 @@ impl Facts {
 
     /// Whether the metadata log assigns a partition to this directory.
     #[must_use]
-    pub fn is_home_of(&self, partition: &TopicPartition, known: &Known) -> bool {
+    pub fn is_home_of(&self, partition: &TopicPartition, known: &KnownMetadata) -> bool {
         let Some(meta) = &self.meta else { return false };
         let assigned = known.partition(partition).and_then(|known| known.directory_on(meta.node_id?));
         assigned.is_some() && assigned == meta.directory_id
@@ -208,7 +208,7 @@ impl Facts {
         Ok(value)
     }
 
-    fn read_meta(&mut self, disk: &dyn Disk, known: Option<&Known>) -> io::Result<()> {
+    fn read_meta(&mut self, disk: &dyn Disk, known: Option<&KnownMetadata>) -> io::Result<()> {
         let path = self.path.join(META_PROPERTIES_FILE);
         // Recovery cannot repair this: startup rejects the directory, or treats it as a different one.
         let Some(bytes) = read_bounded(disk, &path)? else {
@@ -229,7 +229,7 @@ impl Facts {
         Ok(())
     }
 
-    fn read_mark(&mut self, disk: &dyn Disk, known: Option<&Known>) -> io::Result<()> {
+    fn read_mark(&mut self, disk: &dyn Disk, known: Option<&KnownMetadata>) -> io::Result<()> {
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);
         let Some(bytes) = read_bounded(disk, &path)? else { return Ok(()) };
         self.files += 1;
@@ -277,7 +277,7 @@ impl Facts {
 }
 
 /// Reconstructs `meta.properties` from its intact lines and the broker's registration.
-pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
+pub(super) fn properties_remedy(bytes: &[u8], known: Option<&KnownMetadata>) -> Remedy {
     const MANUAL_FIX: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
                            broker has the first three, the broker's registration in the metadata log the last";
     let text = String::from_utf8_lossy(bytes);
@@ -301,7 +301,7 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&Known>) -> Remedy {
             directory_id: Some(of_line.filter(|id| registered.contains(id)).or(alone)?),
         })
     };
-    find().map_or(Remedy::Person(MANUAL_FIX), |properties| Remedy::WriteProperties(Box::new(properties)))
+    find().map_or(Remedy::Manual(MANUAL_FIX), |properties| Remedy::WriteProperties(Box::new(properties)))
 }
 
 /// The current state of a log directory.

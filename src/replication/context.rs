@@ -13,15 +13,15 @@ use klamm_storage::Checkpoint;
 use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
-use super::leader::{Standing, Terms};
+use super::leader::{BrokerStatus, IsrParams};
 use super::traffic::{IsrChanges, RemovedTraffic};
 
-pub struct Surroundings {
+pub struct ReplicaContext {
     node: BrokerId,
     clock: Arc<dyn Clock>,
     /// `replica.lag.time.max.ms`
     lag_max_ms: AtomicI64,
-    broker_states: ArcSwap<HashMap<i32, Standing>>,
+    broker_statuses: ArcSwap<HashMap<i32, BrokerStatus>>,
     flushes: FlushQueue,
     removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
@@ -29,20 +29,20 @@ pub struct Surroundings {
     touched: AtomicU8,
 }
 
-impl fmt::Debug for Surroundings {
+impl fmt::Debug for ReplicaContext {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Surroundings of node {}", self.node)
     }
 }
 
-impl Surroundings {
+impl ReplicaContext {
     #[must_use]
     pub fn new(node: BrokerId, clock: Arc<dyn Clock>) -> Self {
         Self {
             node,
             clock,
             lag_max_ms: AtomicI64::new(i64::MAX),
-            broker_states: ArcSwap::default(),
+            broker_statuses: ArcSwap::default(),
             flushes: FlushQueue::default(),
             removed_traffic: RemovedTraffic::default(),
             isr_changes: IsrChanges::default(),
@@ -53,16 +53,16 @@ impl Surroundings {
     /// Applies the current broker registrations and configuration.
     pub fn follow(&self, image: &Image, config: &BrokerConfig) {
         self.lag_max_ms.store(config.replication.lag_time_max_ms, Ordering::Relaxed);
-        let broker_states: HashMap<i32, Standing> = image
+        let broker_statuses: HashMap<i32, BrokerStatus> = image
             .brokers()
             .iter()
             .map(|(id, broker)| {
                 let is_active = !broker.fenced && !broker.in_controlled_shutdown;
-                (*id, Standing { epoch: broker.epoch, is_active })
+                (*id, BrokerStatus { epoch: broker.epoch, is_active })
             })
             .collect();
-        if **self.broker_states.load() != broker_states {
-            self.broker_states.store(Arc::new(broker_states));
+        if **self.broker_statuses.load() != broker_statuses {
+            self.broker_statuses.store(Arc::new(broker_statuses));
         }
     }
 
@@ -116,18 +116,18 @@ impl Surroundings {
     }
 
     #[must_use]
-    pub fn isr_params(&self, insync_min: i32) -> Terms {
-        Terms {
+    pub fn isr_params(&self, min_isr: i32) -> IsrParams {
+        IsrParams {
             now_ms: self.now_ms(),
             lag_max_ms: self.lag_max_ms.load(Ordering::Relaxed),
-            insync_min: usize::try_from(insync_min).unwrap_or(1),
+            min_isr: usize::try_from(min_isr).unwrap_or(1),
         }
     }
 
     /// Returns `None` if the broker is not registered.
     #[must_use]
-    pub fn broker_state(&self, id: i32) -> Option<Standing> {
-        self.broker_states.load().get(&id).copied()
+    pub fn broker_status(&self, id: i32) -> Option<BrokerStatus> {
+        self.broker_statuses.load().get(&id).copied()
     }
 }
 
@@ -139,12 +139,12 @@ mod tests {
 
     #[test]
     fn each_checkpoint_is_marked_stale_once_per_change() {
-        let surroundings = Surroundings::new(BrokerId(1), ManualClock::new(0));
-        assert!(Checkpoint::ALL.into_iter().all(|it| surroundings.take_touched(it)), "at the start");
-        assert!(!Checkpoint::ALL.into_iter().any(|it| surroundings.is_touched(it)));
-        surroundings.touch();
-        assert!(surroundings.take_touched(Checkpoint::HighWatermark));
-        assert!(!surroundings.take_touched(Checkpoint::HighWatermark));
-        assert!(surroundings.is_touched(Checkpoint::RecoveryPoint));
+        let context = ReplicaContext::new(BrokerId(1), ManualClock::new(0));
+        assert!(Checkpoint::ALL.into_iter().all(|it| context.take_touched(it)), "at the start");
+        assert!(!Checkpoint::ALL.into_iter().any(|it| context.is_touched(it)));
+        context.touch();
+        assert!(context.take_touched(Checkpoint::HighWatermark));
+        assert!(!context.take_touched(Checkpoint::HighWatermark));
+        assert!(context.is_touched(Checkpoint::RecoveryPoint));
     }
 }

@@ -314,7 +314,7 @@ fn look_up(path: &str, word: &str) -> Option<Alias> {
 ///
 /// # Errors
 /// Where klamm has another way to what a word asks for.
-pub fn in_our_words(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
+pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
     let mut tree = tree.clone();
     tree.build();
     let mut rest: VecDeque<OsString> = line.iter().cloned().collect();
@@ -552,7 +552,7 @@ mod tests {
 
     fn alias(line: &str) -> Result<String, String> {
         let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        let translated = in_our_words(&crate::command(), &words).map_err(|error| error.to_string())?;
+        let translated = translate(&crate::command(), &words).map_err(|error| error.to_string())?;
         let translated = translated.unwrap_or(words);
         Ok(translated.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
     }

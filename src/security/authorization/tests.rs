@@ -2,9 +2,9 @@
 
 use proptest::prelude::*;
 
-use super::acl::{ANY, ANYBODY, Acl, Operation, PatternType, Permission, ResourceType};
+use super::acl::{ANY, Acl, Operation, PatternType, Permission, ResourceType, WILDCARD_PRINCIPAL};
 use super::hosts::Hosts;
-use super::{AclIndex, Asker, Authorizer, Rule};
+use super::{AclIndex, Authorizer, Requester, Rule};
 
 const NAMES: &[&str] = &["a", "ab", "abc", "abd", "b", "ba", "ab-", "é"];
 const PRINCIPALS: &[&str] = &["User:anna", "User:bob", "Role:anna"];
@@ -20,7 +20,7 @@ fn one_of<T: Copy + std::fmt::Debug>(from: &'static [T]) -> impl Strategy<Value 
 
 fn acl() -> impl Strategy<Value = Acl<'static>> {
     let name = prop_oneof![6 => one_of(NAMES), 1 => Just(ANY)];
-    let principal = prop_oneof![4 => one_of(PRINCIPALS), 1 => Just(ANYBODY)];
+    let principal = prop_oneof![4 => one_of(PRINCIPALS), 1 => Just(WILDCARD_PRINCIPAL)];
     let operation = one_of(&[Operation::All, Operation::Read, Operation::Write, Operation::Describe]);
     let pattern = one_of(PatternType::EACH);
     (name, pattern, principal, one_of(HOSTS), operation, one_of(Permission::EACH)).prop_map(
@@ -37,7 +37,13 @@ fn acl() -> impl Strategy<Value = Acl<'static>> {
 }
 
 /// A direct implementation of the rules that scans every ACL.
-fn naive(acls: &[Acl<'_>], asker: &Asker, operation: Operation, name: &str, by_default: bool) -> bool {
+fn naive(
+    acls: &[Acl<'_>],
+    requester: &Requester,
+    operation: Operation,
+    name: &str,
+    by_default: bool,
+) -> bool {
     let holds = |acl: &&Acl<'_>| match acl.pattern_type {
         PatternType::Literal => acl.resource_name == name || acl.resource_name == ANY,
         PatternType::Prefixed => name.starts_with(acl.resource_name),
@@ -47,7 +53,8 @@ fn naive(acls: &[Acl<'_>], asker: &Asker, operation: Operation, name: &str, by_d
         return by_default;
     }
     let applies_to = |acl: &&&Acl<'_>| {
-        (acl.principal == asker.principal || acl.principal == ANYBODY) && Hosts::of(acl.host).has(asker.host)
+        (acl.principal == requester.principal || acl.principal == WILDCARD_PRINCIPAL)
+            && Hosts::of(acl.host).has(requester.host)
     };
     let about: Vec<&&Acl<'_>> = of_name.iter().filter(applies_to).collect();
     let applies = |acl: &Acl<'_>, operations: &[Operation]| {
@@ -72,16 +79,16 @@ proptest! {
         host in one_of(&["10.0.0.1", "10.9.9.9", "11.0.0.1", "::1"]),
     ) {
         let index = AclIndex::new(acls.iter().copied());
-        let asker = Asker { principal: principal.to_owned(), host: host.parse().unwrap() };
+        let requester = Requester { principal: principal.to_owned(), host: host.parse().unwrap() };
         for operation in [Operation::Read, Operation::Write, Operation::Describe] {
-            let mut may_some = naive(&acls, &asker, operation, "zz", by_default);
+            let mut may_some = naive(&acls, &requester, operation, "zz", by_default);
             for name in NAMES.iter().copied().chain(["abcd", "zz", "aa", "*x"]) {
-                let rule = authorizer(by_default).decide(&index, &asker, operation, (ResourceType::Topic, name));
-                let expected = naive(&acls, &asker, operation, name, by_default);
+                let rule = authorizer(by_default).authorize(&index, &requester, operation, (ResourceType::Topic, name));
+                let expected = naive(&acls, &requester, operation, name, by_default);
                 prop_assert_eq!(rule.allows(), expected, "{} {}: {}", operation, name, rule);
                 may_some |= expected;
             }
-            let may = authorizer(by_default).allows_some(&index, &asker, operation, ResourceType::Topic);
+            let may = authorizer(by_default).allows_any(&index, &requester, operation, ResourceType::Topic);
             // Implied operations do not count for `allows_any`.
             prop_assert!(may || !may_some || operation == Operation::Describe, "{}", operation);
         }
@@ -102,7 +109,7 @@ fn decisions_match_kafkas_standard_authorizer() {
     let resource = |name: &str| *ResourceType::EACH.iter().find(|known| known.name() == name).unwrap();
     let table = include_str!("../../../testdata/golden/rights.tsv");
     for line in table.lines().filter(|line| !line.starts_with('#')) {
-        let asker = |principal: &str, host: &str| Asker {
+        let requester = |principal: &str, host: &str| Requester {
             principal: principal.to_owned(),
             host: host.parse().unwrap(),
         };
@@ -128,15 +135,20 @@ fn decisions_match_kafkas_standard_authorizer() {
                 index = AclIndex::new(acls.iter().copied());
             }
             ["ask", principal, host, done, kind, name, answer] => {
-                let asker = asker(principal, host);
-                let rule =
-                    authorizer(by_default).decide(&index, &asker, operation(done), (resource(kind), name));
+                let requester = requester(principal, host);
+                let rule = authorizer(by_default).authorize(
+                    &index,
+                    &requester,
+                    operation(done),
+                    (resource(kind), name),
+                );
                 assert_eq!(rule.allows(), answer == "ALLOWED", "{line}: {rule}\n{acls:#?}");
                 requested += 1;
             }
             ["some", principal, host, done, kind, answer] => {
-                let asker = asker(principal, host);
-                let may = authorizer(by_default).allows_some(&index, &asker, operation(done), resource(kind));
+                let requester = requester(principal, host);
+                let may =
+                    authorizer(by_default).allows_any(&index, &requester, operation(done), resource(kind));
                 assert_eq!(may, answer == "ALLOWED", "{line}\n{acls:#?}");
                 requested += 1;
             }
@@ -158,17 +170,18 @@ fn the_rule_that_decided_is_named_as_in_kafkas_audit_log() {
         permission: Permission::Allow,
     };
     let index = AclIndex::new([acl]);
-    let decide = |principal: &str, name| {
-        let asker = Asker { principal: principal.to_owned(), host: "10.0.0.1".parse().unwrap() };
-        let rule = authorizer(true).decide(&index, &asker, Operation::Describe, (ResourceType::Topic, name));
+    let authorize = |principal: &str, name| {
+        let requester = Requester { principal: principal.to_owned(), host: "10.0.0.1".parse().unwrap() };
+        let rule =
+            authorizer(true).authorize(&index, &requester, Operation::Describe, (ResourceType::Topic, name));
         rule.to_string()
     };
     assert_eq!(
-        decide("User:anna", "orders"),
+        authorize("User:anna", "orders"),
         "MatchingAcl(acl=StandardAcl[resourceType=TOPIC, resourceName=ord, patternType=PREFIXED, \
          principal=User:anna, host=*, operation=WRITE, permissionType=ALLOW])"
     );
-    assert_eq!(decide("User:bob", "orders"), "DefaultDeny");
-    assert_eq!(decide("User:bob", "bills"), "DefaultAllow");
-    assert_eq!(decide("User:root", "orders"), Rule::SuperUser.to_string());
+    assert_eq!(authorize("User:bob", "orders"), "DefaultDeny");
+    assert_eq!(authorize("User:bob", "bills"), "DefaultAllow");
+    assert_eq!(authorize("User:root", "orders"), Rule::SuperUser.to_string());
 }

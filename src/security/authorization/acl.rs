@@ -4,7 +4,7 @@ use std::fmt;
 
 use thiserror::Error;
 
-pub const ANYBODY: &str = "User:*";
+pub const WILDCARD_PRINCIPAL: &str = "User:*";
 /// The wildcard host, and the wildcard resource name.
 pub const ANY: &str = "*";
 /// The name of the cluster resource.
@@ -138,7 +138,7 @@ pub struct Acl<'a> {
     /// [`ANY`] with [`PatternType::Literal`] matches every name.
     pub resource_name: &'a str,
     pub pattern_type: PatternType,
-    /// `User:anna`, or [`ANYBODY`].
+    /// `User:anna`, or [`WILDCARD_PRINCIPAL`].
     pub principal: &'a str,
     /// An IP address, a CIDR range such as `10.0.0.0/8`, or [`ANY`].
     pub host: &'a str,
@@ -191,20 +191,16 @@ pub struct AclFilter<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error("unknown {what} {id}")]
-pub struct UnknownNumber {
+pub struct UnknownId {
     pub what: &'static str,
     pub id: i8,
 }
 
 /// Decodes one field of a filter; `None` for ANY.
-fn requested<T>(
-    what: &'static str,
-    id: i8,
-    from_id: fn(i8) -> Option<T>,
-) -> Result<Option<T>, UnknownNumber> {
+fn requested<T>(what: &'static str, id: i8, from_id: fn(i8) -> Option<T>) -> Result<Option<T>, UnknownId> {
     match id {
         FILTER_ANY => Ok(None),
-        id => from_id(id).map(Some).ok_or(UnknownNumber { what, id }),
+        id => from_id(id).map(Some).ok_or(UnknownId { what, id }),
     }
 }
 
@@ -226,7 +222,7 @@ impl<'a> AclFilter<'a> {
         (resource_type, resource_name, pattern): (i8, Option<&'a str>, i8),
         (principal, host): (Option<&'a str>, Option<&'a str>),
         (operation, permission): (i8, i8),
-    ) -> Result<Self, UnknownNumber> {
+    ) -> Result<Self, UnknownId> {
         let pattern = match pattern {
             FILTER_MATCH => PatternFilter::Matching,
             id => requested("pattern type", id, PatternType::from_id)?

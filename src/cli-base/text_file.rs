@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 
 /// A byte-order mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Mark {
+pub enum ByteOrderMark {
     /// Before UTF-8, where it says nothing about any order.
     Utf8,
     /// Before UTF-16, low bytes first, as Windows writes it.
@@ -19,7 +19,7 @@ pub enum Mark {
     Utf16Big,
 }
 
-impl Mark {
+impl ByteOrderMark {
     const ALL: [Self; 3] = [Self::Utf8, Self::Utf16Little, Self::Utf16Big];
 
     /// The mark's own bytes.
@@ -91,12 +91,12 @@ pub fn password_warning(password: &str) -> Option<&'static str> {
 }
 
 fn characters(bytes: &[u8]) -> Result<String, String> {
-    let mark = Mark::of(bytes);
+    let mark = ByteOrderMark::of(bytes);
     let text = &bytes[mark.map_or(0, |mark| mark.bytes().len())..];
     let unit: fn([u8; 2]) -> u16 = match mark {
-        Some(Mark::Utf16Little) => u16::from_le_bytes,
-        Some(Mark::Utf16Big) => u16::from_be_bytes,
-        Some(Mark::Utf8) | None => return utf8(text),
+        Some(ByteOrderMark::Utf16Little) => u16::from_le_bytes,
+        Some(ByteOrderMark::Utf16Big) => u16::from_be_bytes,
+        Some(ByteOrderMark::Utf8) | None => return utf8(text),
     };
     let (pairs, rest) = text.as_chunks();
     let decoded: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
@@ -160,7 +160,11 @@ mod tests {
 
     #[test]
     fn a_partial_byte_order_mark_needs_more_input() {
-        assert!(Mark::may_follow(b"") && Mark::may_follow(b"\xef\xbb") && Mark::may_follow(b"\xff"));
-        assert!(!Mark::may_follow(b"a") && !Mark::may_follow(b"\xef\xbb\xbf"));
+        assert!(
+            ByteOrderMark::may_follow(b"")
+                && ByteOrderMark::may_follow(b"\xef\xbb")
+                && ByteOrderMark::may_follow(b"\xff")
+        );
+        assert!(!ByteOrderMark::may_follow(b"a") && !ByteOrderMark::may_follow(b"\xef\xbb\xbf"));
     }
 }

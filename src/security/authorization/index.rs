@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::acl::{ANY, ANYBODY, Acl, Operation, PatternType, Permission, ResourceType};
+use super::acl::{ANY, Acl, Operation, PatternType, Permission, ResourceType, WILDCARD_PRINCIPAL};
 use super::hosts::Hosts;
 
 #[derive(Debug, Default)]
@@ -144,7 +144,7 @@ impl Section {
     }
 
     /// Whether an applicable Allow exists for some name or prefix that no applicable Deny covers entirely.
-    pub(crate) fn allows_some(&self, applies: impl Fn(&Entry) -> bool) -> bool {
+    pub(crate) fn allows_any(&self, applies: impl Fn(&Entry) -> bool) -> bool {
         let has = |entries: &Entries, permission| {
             entries.0.iter().any(|entry| entry.permission == permission && applies(entry))
         };
@@ -170,14 +170,14 @@ impl Entries {
 
     /// The ACLs that match `principal` and `host`, including wildcards.
     pub(crate) fn applicable(&self, principal: &str, host: IpAddr) -> impl Iterator<Item = &Entry> {
-        let named = self.of_principal(principal).iter().chain(self.of_principal(ANYBODY));
+        let named = self.of_principal(principal).iter().chain(self.of_principal(WILDCARD_PRINCIPAL));
         named.filter(move |entry| entry.hosts.has(host))
     }
 }
 
 impl Entry {
     pub(crate) fn applies_to(&self, principal: &str, host: IpAddr) -> bool {
-        (*self.principal == *principal || &*self.principal == ANYBODY) && self.hosts.has(host)
+        (*self.principal == *principal || &*self.principal == WILDCARD_PRINCIPAL) && self.hosts.has(host)
     }
 }
 

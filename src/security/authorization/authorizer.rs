@@ -26,7 +26,7 @@ pub struct Authorizer {
 
 /// The principal and host that ACLs are matched against.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Asker {
+pub struct Requester {
     /// `User:anna`
     pub principal: String,
     pub host: IpAddr,
@@ -46,21 +46,21 @@ pub enum Rule<'i> {
 impl Authorizer {
     /// Authorizes an operation on one resource, and returns the deciding rule.
     #[must_use]
-    pub fn decide<'i>(
+    pub fn authorize<'i>(
         &self,
         acls: &'i AclIndex,
-        asker: &Asker,
+        requester: &Requester,
         operation: Operation,
         (resource_type, name): (ResourceType, &str),
     ) -> Rule<'i> {
-        if self.super_users.contains(&asker.principal) {
+        if self.super_users.contains(&requester.principal) {
             return Rule::SuperUser;
         }
         let mut has_entries = false;
         let mut allows = None;
         for pattern in acls.section(resource_type).patterns_of(resource_type, name) {
             has_entries = true;
-            let applicable = pattern.entries.applicable(&asker.principal, asker.host);
+            let applicable = pattern.entries.applicable(&requester.principal, requester.host);
             for entry in applicable.filter(|entry| entry.covers(operation)) {
                 match entry.permission {
                     Permission::Deny => return Rule::Entry(pattern.acl(entry)),
@@ -73,24 +73,24 @@ impl Authorizer {
 
     /// Whether the operation is authorized on any resource of this type (Kafka's `authorizeByResourceType`).
     #[must_use]
-    pub fn allows_some(
+    pub fn allows_any(
         &self,
         acls: &AclIndex,
-        asker: &Asker,
+        requester: &Requester,
         operation: Operation,
         resource_type: ResourceType,
     ) -> bool {
         // No resource has the empty name, so its result applies to every resource without ACLs of its own.
-        if self.decide(acls, asker, operation, (resource_type, "")).allows() {
+        if self.authorize(acls, requester, operation, (resource_type, "")).allows() {
             return true;
         }
         let section = acls.section(resource_type);
         let is_of = |entry: &Entry| entry.operation == operation || entry.operation == Operation::All;
-        let mut every = section.every.applicable(&asker.principal, asker.host);
+        let mut every = section.every.applicable(&requester.principal, requester.host);
         if every.any(|entry| entry.permission == Permission::Deny && is_of(entry)) {
             return false;
         }
-        section.allows_some(|entry| is_of(entry) && entry.applies_to(&asker.principal, asker.host))
+        section.allows_any(|entry| is_of(entry) && entry.applies_to(&requester.principal, requester.host))
     }
 }
 
