@@ -66,7 +66,7 @@ def the_same_words(world: World, broker: Any) -> None:
         listed_alike(world, broker, entries)
         code, _, err = run_klamm("acls", "allow", *ours, "-b", broker.bootstrap)
         expect("a second time: exit code", code, 0)
-        expect("a second time: entries that are there", err.count(b"nothing to do"), len(entries))
+        expect("a second time: entries that are there", err.count(b"already exists: "), len(entries))
         klamm_out("acls", "revoke", *ours, "-b", broker.bootstrap)
         listed_alike(world, broker, set())
 

@@ -21,7 +21,7 @@ CLIENTS = {
 
 # What somebody without rights asks Kafka's tools for, and what they say. {topic} and {group} are there.
 REFUSED = [
-    (("topics", "--create", "--topic", "new", "--partitions", "1"), "Authorization failed|not allowed to CREATE"),
+    (("topics", "--create", "--topic", "new", "--partitions", "1"), "Authorization failed|not authorized to CREATE"),
     (("topics", "--describe", "--topic", "{topic}"), "does not exist as expected"),
     (("configs", "--alter", "--entity-type", "topics", "--entity-name", "{topic}", "--add-config", "retention.ms=1"),
      "TopicAuthorizationException"),

@@ -21,7 +21,7 @@ TAKEOVER_SECONDS = 30
 def writer(registries: list[Registry]) -> Registry | None:
     """Who says that it writes, by the last election in its log."""
     for registry in registries:
-        said = re.findall(r"schemas are written by (.+)", Path(registry.log).read_text())
+        said = re.findall(r"the schema registry leader is (.+)", Path(registry.log).read_text())
         if said and said[-1] == "this process" and registry.process.poll() is None:
             return registry
     return None

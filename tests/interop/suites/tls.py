@@ -38,7 +38,7 @@ def strangers_are_told(world: World, folder: Path, broker: KlammBroker) -> None:
     code, _, err = run_klamm("topics", "list", "-b", plain.bootstrap, "-F", folder / "client.properties", "--timeout", "300ms")
     expect("exit code", code, 1)
     expect_in("advice", "PLAINTEXT", err.decode())
-    expect_in("log of the TLS listener", "speaks plain text, but this listener speaks TLS", Path(f"{broker.directory}.out").read_text())
+    expect_in("log of the TLS listener", "sent plain text, but this listener uses TLS", Path(f"{broker.directory}.out").read_text())
     expect_in("log of the plain listener", "began a TLS handshake", Path(f"{plain.directory}.out").read_text())
 
 

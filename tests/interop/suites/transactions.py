@@ -76,7 +76,7 @@ def all_or_nothing(topic: str, to: tuple[str, ...]) -> None:
     expect("committed", sorted(map(int, read_settled(topic, to, 5000))), list(range(5000)))
     code, out, err = run_klamm(*produce, "--report", "--json", given=b'{"value":"x"}\n' * 3000 + b"no json\n")
     expect("exit code of broken input", (code, out), (1, b""))
-    expect_in("what it says", b"nothing of the input counts", err)
+    expect_in("what it says", b"transaction aborted: no records were committed", err)
     expect("after broken input", len(read(topic, to)), 5000)
     # The transactional id goes on as if nothing had been.
     klamm_out(*produce, given=b"last\n")
@@ -87,7 +87,7 @@ def in_parts(topic: str, to: tuple[str, ...]) -> None:
     given = b"".join(b'{"value":"%d"}\n' % i for i in range(2500)) + b"no json\n"
     code, _, err = run_klamm("produce", topic, "--transactional-id", topic, "--commit-every", 1000, "--json", *to, given=given)
     expect("exit code", code, 1)
-    expect_in("what it says", b"what follows stdin:2000 does not count", err)
+    expect_in("what it says", b"the records after stdin:2000 were not committed", err)
     expect("committed", len(read_settled(topic, to, 2000)), 2000)
 
 
@@ -166,7 +166,7 @@ def fails(topic: str, to: tuple[str, ...]) -> None:
     klamm_out("produce", source, *to, given=numbers(100))
     klamm_out("topics", "create", target, *to)
     pipe = ("pipe", source, target, "-g", topic, "-e", *to)
-    for script, why in (("cat; exit 3", "ended with exit code 3"), ("head -5; kill -9 $$", "was killed by SIGKILL")):
+    for script, why in (("cat; exit 3", "exited with code 3"), ("head -5; kill -9 $$", "was killed by SIGKILL")):
         code, _, err = run_klamm(*pipe, "--", "sh", "-c", script)
         expect(f"exit code of {script!r}", code, 1)
         expect_in(f"what is said of {script!r}", why, err.decode())
