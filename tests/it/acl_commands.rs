@@ -67,9 +67,12 @@ fn the_broker_does_what_can_says() {
     assert!(reads("secret").contains("deny User:anna read topic:secret"));
     // What others still allow or deny is said with the change.
     let given = broker.ask(&["acls", "allow", "anna", "read", "topic:secret"]);
-    assert!(given.err.contains("still may not read topic:secret: deny User:anna"), "{given:?}");
+    assert!(given.err.contains("is still denied 'read' on topic:secret: deny User:anna"), "{given:?}");
     let taken = broker.ask(&["acls", "revoke", "anna", "read", "topic:orders-*"]);
-    assert!(taken.err.contains("still may read topic:orders-*: allow User:* all topic:*"), "{taken:?}");
+    assert!(
+        taken.err.contains("is still allowed 'read' on topic:orders-*: allow User:* all topic:*"),
+        "{taken:?}"
+    );
 
     let rights = broker.ask(&["acls", "of", "anna"]).well();
     let row = rights.lines().find(|line| line.starts_with("no")).unwrap();
@@ -82,9 +85,9 @@ fn the_broker_does_what_can_says() {
     );
     broker.ask(&["acls", "deny", "anna", "describe", "topic:secret"]).well();
     let hidden = as_anna(&guarded, &["topics", "describe", "secret"]).failed(1);
-    assert!(hidden.contains("you may not see topic secret"), "{hidden}");
+    assert!(hidden.contains("cannot access topic secret"), "{hidden}");
     let said = as_anna(&guarded, &["acls", "list"]).failed(1);
-    assert!(said.contains("'describe' to the cluster"), "{said}");
+    assert!(said.contains("'describe' permission on the cluster"), "{said}");
 }
 
 #[test]

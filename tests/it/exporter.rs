@@ -95,7 +95,7 @@ fn a_scrape_has_the_figures_of_now_and_outlives_the_broker() {
     assert_eq!(value(&exporter.get("/metrics"), end), 10.0);
     drop(broker);
     let without = exporter.get("/metrics");
-    assert!(without.starts_with("HTTP/1.1 503 ") && without.contains("no broker answers"), "{without}");
+    assert!(without.starts_with("HTTP/1.1 503 ") && without.contains("no broker is available"), "{without}");
     assert!(exporter.get("/healthz").starts_with("HTTP/1.1 200 "));
     assert!(exporter.get("/other").starts_with("HTTP/1.1 404 "));
     send_signal(exporter.child.id(), Signal::SIGTERM);

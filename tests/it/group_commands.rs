@@ -159,7 +159,7 @@ fn a_second_signal_does_not_wait_for_a_broker_that_stands_still() {
     let ended = child.wait_with_output().unwrap();
     assert_eq!(ended.status.code(), Some(130));
     let said = String::from_utf8_lossy(&ended.stderr);
-    assert!(!said.contains("not committed"), "it waited: {said}");
+    assert!(!said.contains("failed to commit"), "it waited: {said}");
 }
 
 #[test]

@@ -130,7 +130,7 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     let mut follower = Follower { child, lines: lines_of };
     assert_eq!(follower.next(2), ["1", "2"]);
     drop(broker);
-    assert!(complaints.any(|line| line.unwrap().contains("t-0: no broker answers")));
+    assert!(complaints.any(|line| line.unwrap().contains("t-0: no broker is available")));
     let _broker = Node::start(dir.path());
     ask(&["produce", "t", lines.to_str().unwrap()]);
     assert_eq!(follower.next(2), ["1", "2"]);

@@ -177,7 +177,7 @@ fn waits_for(arguments: &[&str]) -> String {
 fn a_node_names_the_voter_that_it_waits_for() {
     let ports = [free_port(), free_port()];
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", ports[0], ports[1]);
-    let silent = format!("2@127.0.0.1:{} does not answer", ports[1]);
+    let silent = format!("2@127.0.0.1:{} does not respond", ports[1]);
     let line = waits_for(&["--node", "1", "--quorum", &quorum]);
     assert!(line.contains(&silent) && !line.contains(" 1@"), "{line}");
     let line = waits_for(&["--node", "7", "--quorum", &quorum]);

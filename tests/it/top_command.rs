@@ -119,7 +119,7 @@ fn a_cluster_that_is_gone_is_said_to_be() {
     let mut shown = Shown::start(&broker);
     shown.await_text("orders");
     drop(broker);
-    shown.await_text("no broker answers since ");
+    shown.await_text("no broker has responded since ");
     shown.person.write_all(b"q").unwrap();
     shown.ends(0);
 }

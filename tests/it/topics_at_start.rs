@@ -40,7 +40,7 @@ fn a_topic_that_exists_stays_as_it_is() {
 fn a_topic_that_cannot_be_ends_the_start_with_its_reason() {
     for (arguments, code, why) in [
         (&["--topic", "no/slash"][..], 2, "no/slash"),
-        (&["--topic", "a:0"], 2, "no number of partitions"),
+        (&["--topic", "a:0"], 2, "not a valid number of partitions"),
         (&["--topic", "a", "--topic", "a:2"], 2, "topic a is given twice"),
         (&["--topic", "a,retention.m=1"], 2, "retention.ms"),
         (&["--topic", "a,retention.ms=soon"], 2, "soon"),

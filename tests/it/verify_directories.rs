@@ -268,5 +268,5 @@ fn a_folder_with_nothing_of_kafkas_is_no_sound_one() {
     fs::create_dir_all(folder.path().join("dbus-1/session.d")).unwrap();
     fs::write(folder.path().join("dbus-1/hosts"), "x").unwrap();
     let said = verify(&[], &[folder.path().to_owned()]);
-    assert!(said.code == Some(1) && said.err.contains("it has no files of Kafka"), "{said:?}");
+    assert!(said.code == Some(1) && said.err.contains("no Kafka log files found"), "{said:?}");
 }

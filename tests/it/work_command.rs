@@ -99,8 +99,8 @@ fn exit_codes_confirm_reject_and_give_back() {
     let broker = queue("0\n2\n1\n", &[]);
     let said =
         work(&broker, &["-e", "--retry-after=0s", "--dead-letters=dlq.t"], &format!("{TELL}; exit $job"));
-    assert!(said.err.contains("t-0, offset 1, delivery 1: sh ended with exit code 2; rejected"), "{said:?}");
-    assert!(said.err.contains("t-0, offset 2, delivery 5: sh ended with exit code 1; given up"), "{said:?}");
+    assert!(said.err.contains("t-0, offset 1, delivery 1: sh exited with code 2; rejected"), "{said:?}");
+    assert!(said.err.contains("t-0, offset 2, delivery 5: sh exited with code 1; archived"), "{said:?}");
     assert_eq!(said.well(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
     assert_eq!(broker.ask(&["consume", "dlq.t", "-e"]).well(), "2\n1\n");
     assert!(work(&broker, &["--dead-letters=failed"], TELL).failed(1).contains("such as dlq.failed"));
@@ -131,7 +131,7 @@ fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
     let broker = queue("a\nb\n", &[]);
     for (text, mode, why) in [
         ("#!/bin/sh\n", 0o644, "chmod +x"),
-        ("#!/bin/sh\r\n", 0o755, "is no program"),
+        ("#!/bin/sh\r\n", 0o755, "is missing or not executable"),
         ("true\n", 0o755, "needs a first line"),
     ] {
         fs::write(broker.dir().join("job"), text).unwrap();
@@ -178,7 +178,7 @@ fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
         let said = work(&broker, &["-e"], "cat");
         assert_eq!(
             (&*said.out, &*said.err),
-            ("a\nb\nc\nd\ne\nf\n", "6 jobs done, 0 rejected, 0 given up\n"),
+            ("a\nb\nc\nd\ne\nf\n", "6 jobs done, 0 rejected, 0 archived\n"),
             "{script}"
         );
     }
@@ -188,11 +188,8 @@ fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
 fn a_late_success_lets_the_earlier_verdicts_count() {
     let broker = queue(&format!("{}1\n0\n", "2\n".repeat(30)), &[]);
     let said = work(&broker, &["-e", "--retry-after=0s"], "exit $(cat)");
-    assert!(
-        said.err.contains("t-0, offset 0, delivery 1: sh ended with exit code 2; rejected\n"),
-        "{said:?}"
-    );
-    assert!(said.err.ends_with("1 job done, 30 rejected, 1 given up\n"), "{said:?}");
+    assert!(said.err.contains("t-0, offset 0, delivery 1: sh exited with code 2; rejected\n"), "{said:?}");
+    assert!(said.err.ends_with("1 job done, 30 rejected, 1 archived\n"), "{said:?}");
     assert_eq!((said.code, lag(&broker)), (Some(0), json!(0)));
 }
 
@@ -221,7 +218,9 @@ fn small_queues_dead_letters_and_the_flag_let_all_jobs_fail() {
 fn the_guard_ends_a_worker_whose_queue_is_longer_than_it_may_lock() {
     let broker = queue(&"job\n".repeat(150), &[]);
     broker.ask(&["configs", "set", "group:g", "share.partition.max.record.locks=100"]).well();
-    assert!(work(&broker, &["-e", "--batch=50"], "exit 2").failed(1).contains("100 jobs put back"));
+    assert!(
+        work(&broker, &["-e", "--batch=50"], "exit 2").failed(1).contains("100 jobs returned to the queue")
+    );
     assert_eq!(lag(&broker), 150);
 }
 
@@ -277,7 +276,7 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
 #[test]
 fn describe_shows_who_has_what_locked_and_what_is_delayed() {
     let broker = queue("", &["--at=now"]);
-    assert!(produce(&broker, "later\n", &["--at=2100-01-01"]).failed(1).contains("keeps records for 7d"));
+    assert!(produce(&broker, "later\n", &["--at=2100-01-01"]).failed(1).contains("retains records for 7d"));
     broker.ask(&["configs", "set", "topic:t", "retention.ms=-1"]).well();
     produce(&broker, "later\n", &["--at=2100-01-01"]).well();
     produce(&broker, "now\n", &[]).well();
@@ -312,7 +311,7 @@ fn delayed_records_come_when_they_are_due_and_only_to_a_topic_that_delays() {
     produce(&broker, "soon\n", &["--delay", "200ms"]).well();
     assert_eq!(work(&broker, &["-c", "1"], TELL).well(), "soon 1\n");
     let said = work(&broker, &["-e"], TELL);
-    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", "0 jobs done, 0 rejected, 0 given up\n"));
+    assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", "0 jobs done, 0 rejected, 0 archived\n"));
     broker.ask(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).well();
     assert!(produce(&broker, "x\n", &["--delay", "1h"]).failed(1).contains("'klamm configs set topic:t"));
 }

@@ -29,7 +29,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     let said = broker.target.run(&["consume", "t", "-e"]);
     assert_eq!(said.out, "0\n1\n");
     let said = said.failed(1);
-    for words in ["offset 2 is corrupt", "'-p 0 -o 4' continues", "klamm verify"] {
+    for words in ["offset 2 is corrupt", "'-p 0 -o 4' skips the batch", "klamm verify"] {
         assert!(said.contains(words), "{said}");
     }
     assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).well(), "4\n5\n");

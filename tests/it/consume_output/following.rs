@@ -66,9 +66,9 @@ fn readers_warn_while_their_broker_is_away_and_go_on_when_it_is_back() {
     }
     broker.stop(Signal::SIGKILL);
     for reader in readers.iter().chain([&pipe]) {
-        reader.says("klamm keeps trying");
+        reader.says("; retrying");
     }
-    impatient.says("error: t-0: no broker answers");
+    impatient.says("error: t-0: no broker is available");
     assert_eq!(impatient.child.wait().unwrap().code(), Some(1));
     broker.start();
     target.produce(&["t"], "after\n");
@@ -113,7 +113,7 @@ fn a_reader_follows_a_topic_that_is_replaced_at_once_by_one_with_fewer_partition
     target.run(&["topics", "delete", "t", "--execute"]).well();
     target.produce(&["t"], "new\n");
     assert_eq!(reader.line(), "new");
-    reader.says("t-0: the topic was deleted and created again");
+    reader.says("t-0: the topic was deleted and recreated");
     target.produce(&["other"], "2\n");
     assert_eq!(reader.line(), "2");
 }

@@ -20,7 +20,7 @@ fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {
         assert_eq!((said.code, said.out.as_str()), (Some(1), expected), "{flags:?}: {}", said.err);
         for offset in [1, 2] {
             let words =
-                format!("t-0: the record at offset {offset} is left out: its JSON is nested more than 5000");
+                format!("t-0: skipped the record at offset {offset}: its JSON is nested more than 5000");
             assert_eq!(said.err.matches(&words).count(), 1, "{flags:?}: {}", said.err);
         }
     }
@@ -44,7 +44,7 @@ fn values_that_are_no_json_are_counted_once_each() {
     target.produce(&["t"], "{\"a\":1}\nplain\n{\"a\":2}\n{cut\ntext\n");
     for flags in [&[][..], &["--tail", "1"], &["-g", "g", "--commit", "before", "-c", "9"]] {
         let said = target.run(&[&["consume", "t", "-e", "--where", ".a == 1"], flags].concat());
-        assert!(said.err.contains("left out 3 records whose values are not JSON"), "{flags:?}: {said:?}");
+        assert!(said.err.contains("skipped 3 records whose values are not JSON"), "{flags:?}: {said:?}");
         assert_eq!(said.well(), "{\"a\":1}\n");
     }
 }

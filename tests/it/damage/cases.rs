@@ -44,7 +44,7 @@ fn a_torn_tail_is_a_warning_after_a_crash_and_nothing_beside_a_writer() {
     make_crashed(dir.path());
     Fault::Cut.apply(&dir.path().join(segment(3, "log")), 0);
     let read = on(dir.path(), "consume t -e", "");
-    assert!(read.err.starts_with("warning: ") && read.err.contains("after an unclean stop"), "{read:?}");
+    assert!(read.err.starts_with("warning: ") && read.err.contains("after an unclean shutdown"), "{read:?}");
     assert_eq!(read.well(), committed(START..78));
     let _writer = RealDisk::new().lock(&dir.path().join(".lock")).unwrap();
     assert_eq!(rescue(dir.path()), (committed(START..78), true));
@@ -83,7 +83,7 @@ fn gaps_of_a_compacted_topic_are_no_damage_where_the_cleaner_has_been_and_no_ind
     on(dir.path(), "configs set topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000", "")
         .well();
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
-    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("the segment is gone"));
+    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("the segment is missing"));
     Fault::Missing.apply(&dir.path().join(segment(1, "timeindex")), 0);
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offsets 20 to 39 are missing"));
     fs::write(dir.path().join("cleaner-offset-checkpoint"), "0\n1\nt 0 40\n").unwrap();
@@ -144,7 +144,11 @@ fn a_transaction_whose_marker_is_lost_is_left_out_and_named() {
     fs::write(&path, &bytes[..before_marker]).unwrap();
     let read = on(dir.path(), "consume t -e", "");
     assert_eq!((read.code, read.out), (Some(3), committed((START..26).chain(40..80))));
-    assert!(read.err.contains("producer 5001 from offset 26 on is left out"), "{}", read.err);
+    assert!(
+        read.err.contains("skipping the transaction of producer 5001 that starts at offset 26"),
+        "{}",
+        read.err
+    );
 }
 
 #[test]

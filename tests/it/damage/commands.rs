@@ -79,7 +79,7 @@ impl Command {
         if self.line.starts_with("pipe") {
             said.out = on(dir, "consume out -e", "").out;
         } else if self.line.starts_with("work") {
-            let is_count = |line: &&str| line.ends_with(" 0 rejected, 0 given up");
+            let is_count = |line: &&str| line.ends_with(" 0 rejected, 0 archived");
             said.err = said.err.lines().filter(|line| !is_count(line)).collect();
         } else if self.line.contains("--json") {
             said.out = said
@@ -195,7 +195,7 @@ pub fn rescue(dir: &Path) -> (String, bool) {
     let mut said = on(dir, CONSUME.line, "");
     let is_whole = said.code == Some(0) && said.err.is_empty();
     let mut records = said.out;
-    while let Some((_, advice)) = said.err.split_once("To read on behind it: ") {
+    while let Some((_, advice)) = said.err.split_once("To continue after it: ") {
         said = on(dir, &format!("{} {}", CONSUME.line, advice.lines().next().unwrap()), "");
         records += &said.out;
     }

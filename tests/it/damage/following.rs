@@ -35,12 +35,12 @@ fn a_reader_follows_the_name_of_its_topic() {
     let next = |lines: &Receiver<String>| lines.recv_timeout(PATIENCE).unwrap();
     assert_eq!([next(&out), next(&out)], ["a", "b"]);
     done("topics delete n --execute", "");
-    assert!(next(&err).contains("the topic was deleted; if it is created again"));
+    assert!(next(&err).contains("the topic was deleted; if it is recreated"));
     // Shorter than the old one, and with a partition more.
     done("topics create n -p 2", "");
     done("produce n -p 0", "c\n");
     assert_eq!(next(&out), "c");
-    assert!(next(&err).contains("deleted and created again"));
+    assert!(next(&err).contains("deleted and recreated"));
     done("produce n -p 1", "d\n");
     assert_eq!(next(&out), "d");
 }

@@ -47,7 +47,7 @@ async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
     follower.kill().unwrap();
     follower.wait().unwrap();
     assert_eq!(record.trim(), here);
-    assert!(warning.contains(OFFLINE) && warning.contains("keeps trying"), "{warning}");
+    assert!(warning.contains(OFFLINE) && warning.contains("; retrying"), "{warning}");
 }
 
 #[tokio::test]

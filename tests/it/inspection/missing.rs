@@ -119,7 +119,7 @@ fn a_missing_partition_is_found_in_a_dump_of_its_directory() {
         assert!(
             desk.klamm(&["dump-segment", "-d", "d", "--summary"])
                 .failed(3)
-                .contains("segments-0: the folder is missing")
+                .contains("segments-0: the partition directory and its records are missing")
         );
         assert_eq!(desk.klamm(&["verify", "-d", "d"]).code, Some(3));
     }

@@ -17,7 +17,7 @@ fn records_of_corrupt_batches_are_left_out_and_counted() {
     let said = desk.restore(&["p-0"]);
     assert_eq!(values(&said), ["a", "b"]);
     desk.save("dumped.json", &said.out);
-    assert!(said.failed(3).contains("left out 2 records of corrupt batches"));
+    assert!(said.failed(3).contains("skipped 2 records of corrupt batches"));
     desk.klamm(&["produce", "p", "--json", "dumped.json", "-d", "new"]).well();
     assert_eq!(desk.klamm(&["consume", "p", "-e", "-d", "new"]).well(), "a\nb\n");
     // With its metadata a record says itself that it is not valid.
@@ -54,8 +54,8 @@ fn aborted_and_open_transactions_are_left_out_wherever_their_markers_are() {
     for paths in [&["t-0"][..], &[&segment("t-0", 0), &segment("t-0", 4)], &["a", "b"]] {
         let said = desk.restore(paths);
         assert_eq!(values(&said), ["two", "plain", "one"], "{paths:?}");
-        assert!(said.err.contains("left out 2 records of aborted transactions"), "{said:?}");
-        assert!(said.err.contains("left out 1 record of transactions that are still open"), "{said:?}");
+        assert!(said.err.contains("skipped 2 records of aborted transactions"), "{said:?}");
+        assert!(said.err.contains("skipped 1 record of transactions that are still open"), "{said:?}");
         said.well();
     }
     assert_eq!(values(&desk.restore(&[&segment("t-0", 0)])), ["two", "plain"], "the folder has the markers");
@@ -81,7 +81,7 @@ fn a_later_commit_does_not_stand_in_for_a_marker_that_is_lost() {
         desk.save(&segment("t-0", 2), &later);
         let said = desk.restore(&["t-0"]);
         assert_eq!(values(&said), ["later"]);
-        assert!(said.failed(3).contains("left out 1 record of transactions whose commit or abort marker"));
+        assert!(said.failed(3).contains("skipped 1 record of transactions whose commit or abort marker"));
     }
 }
 

@@ -58,7 +58,10 @@ fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
     let begun = Instant::now();
     let said = list("open barley").failed(1);
     assert!(begun.elapsed() < Duration::from_secs(4), "a wrong password is tried once");
-    assert!(said.contains("cannot log in to unix:") && said.contains("SASL_AUTHENTICATION_FAILED"), "{said}");
+    assert!(
+        said.contains("authentication failed at unix:") && said.contains("SASL_AUTHENTICATION_FAILED"),
+        "{said}"
+    );
     assert!(!said.contains("barley"), "{said}");
 
     fed(&broker, &["users", "passwd", "anna"], "open barley\n").well();

@@ -52,7 +52,7 @@ async fn brokers_and_controllers_log_in_to_each_other() {
     nodes.nodes[stranger].stop_soon();
     let (status, said) = nodes.fails(stranger);
     assert!(!status.success());
-    assert!(said.contains("cannot log in to") && said.contains("as node by PLAIN"), "{said}");
+    assert!(said.contains("authentication failed at") && said.contains("as node by PLAIN"), "{said}");
 
     let kerberos = add(&mut nodes, 5, "broker", "nodes-secret");
     nodes.set(kerberos, "sasl.mechanism.inter.broker.protocol", "GSSAPI");

@@ -48,7 +48,7 @@ fn a_user_is_made_once_and_the_files_log_in() {
     fs::write(&carl, login).unwrap();
     assert_eq!(by(&carl, &["topics", "list"]).well(), "");
     let said = first.stop();
-    assert!(said.contains("TLS and a login") && !said.contains(&password), "{said}");
+    assert!(said.contains("TLS and credentials") && !said.contains(&password), "{said}");
 
     // The same line again changes nothing; nor does it need the first password any more.
     let second = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
@@ -60,7 +60,7 @@ fn a_user_is_made_once_and_the_files_log_in() {
     second.stop();
     let third = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).failed(1);
-    assert!(third.stop().contains("user bert has another password than"));
+    assert!(third.stop().contains("user bert has a different password than"));
     // Who gives a password means it.
     let fourth = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
@@ -79,7 +79,7 @@ fn without_tls_there_is_a_login_all_the_same() {
     let said = run(klamm().args(["topics", "list", "-b", &socket])).failed(1);
     assert!(said.contains("SASL_PLAINTEXT"), "{said}");
     let said = broker.stop();
-    assert!(said.contains("has no TLS") && said.contains("these files have all of it"), "{said}");
+    assert!(said.contains("has no TLS") && said.contains("these files configure them"), "{said}");
     // What does not work is not recommended.
     let arguments = ["--listen", &socket, "--user", "anna"];
     let broker = Server::start_by(&dir, &arguments);
@@ -88,7 +88,7 @@ fn without_tls_there_is_a_login_all_the_same() {
     by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).well();
     broker.stop();
     let said = Server::start_by(&dir, &arguments).stop();
-    assert!(said.contains("another password") && !said.contains("these files have all of it"), "{said}");
+    assert!(said.contains("a different password") && !said.contains("these files configure them"), "{said}");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn three_nodes_with_one_line_each_log_in_to_each_other() {
     by(Path::new(&file), &["topics", "list"]).well();
     nodes.start_all();
     for place in 0..3 {
-        assert!(!nodes.log(place).contains("another password"), "{}", nodes.log(place));
+        assert!(!nodes.log(place).contains("a different password"), "{}", nodes.log(place));
     }
     let alone = nodes.add(4, &["--user", "anna"]);
     let (status, said) = nodes.fails(alone);

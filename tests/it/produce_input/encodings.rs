@@ -83,7 +83,7 @@ fn a_password_with_a_blank_at_its_end_is_taken_with_a_warning() {
     let dir = LogDir::new();
     let added = dir.klamm(&["users", "add", "anna"], b"sesame \n");
     assert!(
-        added.code == Some(0) && added.err.contains("blank") && !added.err.contains("sesame"),
+        added.code == Some(0) && added.err.contains("whitespace") && !added.err.contains("sesame"),
         "{added:?}"
     );
     let changed = dir.klamm(&["users", "passwd", "anna"], b"open sesame\r\n");

@@ -68,11 +68,14 @@ fn a_denial_names_the_user_the_right_and_the_line_that_grants_it() {
     ] {
         for right in rights {
             let said = as_anna(&guarded, arguments).failed(1);
-            assert!(said.contains(&format!("user anna lacks the right '{right}'")), "{arguments:?}: {said}");
+            assert!(
+                said.contains(&format!("user anna is not authorized for operation '{right}'")),
+                "{arguments:?}: {said}"
+            );
             broker.ask(&suggested(&said, "acls allow")).well();
         }
         let said = as_anna(&guarded, arguments);
-        assert!(!said.err.contains("lacks"), "{arguments:?}: {said:?}");
+        assert!(!said.err.contains("is not authorized for operation"), "{arguments:?}: {said:?}");
     }
 }
 

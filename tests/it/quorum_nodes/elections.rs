@@ -148,7 +148,7 @@ async fn who_asks_for_a_quorum_without_a_majority_hears_that_it_has_no_leader() 
         let partition = &answer.topics[0].partitions[0];
         let words = partition.error_message.as_deref().unwrap_or_default();
         (name_of(partition.error_code) == "NOT_LEADER_OR_FOLLOWER"
-            && (words.contains("no leader") || words.contains("does not answer")))
+            && (words.contains("no leader") || words.contains("is unreachable")))
         .then_some(())
     })
     .await;

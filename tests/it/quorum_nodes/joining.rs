@@ -135,7 +135,7 @@ async fn a_member_that_has_lost_its_metadata_comes_back_with_its_records() {
     assert!(nodes.stop(2).success());
     fs::remove_dir_all(nodes.dir(2).join("__cluster_metadata-0")).unwrap();
     nodes.start_all();
-    assert!(nodes.log(2).contains("forms no new one"));
+    assert!(nodes.log(2).contains("will not form a new cluster"));
     nodes.all_in_sync("t", 1).await;
     assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "kept\n");
 }

@@ -235,7 +235,7 @@ async fn a_coordinator_with_too_few_replicas_in_sync_pauses_and_aborts_once_they
     assert_eq!(write(&nodes, coordinator, producer).await, "NONE");
     assert!(nodes.stop((coordinator + 1) % 3).success());
     let has_failed =
-        || async { (nodes.log(coordinator).matches("cannot write records").count() >= 4).then_some(()) };
+        || async { (nodes.log(coordinator).matches("cannot append to its log").count() >= 4).then_some(()) };
     eventually("the abort fails again and again", has_failed).await;
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
@@ -243,5 +243,5 @@ async fn a_coordinator_with_too_few_replicas_in_sync_pauses_and_aborts_once_they
     let is_aborted = || async { (nodes.done(&["consume", "t", "-e"], "") == "after\n").then_some(()) };
     eventually("the transaction is aborted", is_aborted).await;
     let log = nodes.log(coordinator);
-    assert!(!log.contains("suppressed 100 lines like this: cannot write"), "{log}");
+    assert!(!log.contains("suppressed 100 lines like this: the coordinator for"), "{log}");
 }

@@ -189,7 +189,7 @@ fn every_command_that_lists_a_directory_takes_one() {
     // These run until they are stopped.
     found.retain(|(line, _)| !line.starts_with("bench") && line != "registry");
     let is_refused =
-        |line: &str| String::from_utf8_lossy(&dir.run(line, "").stderr).contains("needs a broker");
+        |line: &str| String::from_utf8_lossy(&dir.run(line, "").stderr).contains("requires a running broker");
     let refused: BTreeSet<_> = found.iter().filter(|(line, _)| is_refused(line)).collect();
     assert!(refused.len() > 5 && refused.iter().all(|(_, is_listed)| !is_listed), "{refused:?}");
 }

@@ -183,9 +183,9 @@ async fn a_client_without_tls_is_named_as_such() {
     for (bytes, word) in [
         (
             &b"\0\0\0\x14\0\x12\0\x03\0\0\0\x01"[..],
-            "the client speaks plain text, but this listener speaks TLS: set the client's security.protocol to SSL",
+            "the client sent plain text, but this listener uses TLS: set the client's security.protocol to SSL",
         ),
-        (b"GET / HTTP/1.1\r\n", "the client speaks HTTP"),
+        (b"GET / HTTP/1.1\r\n", "the client sent HTTP"),
         (b"", "before the TLS handshake"),
         (b"\x16\x03\x01", "in the middle of the TLS handshake"),
     ] {

@@ -128,7 +128,7 @@ fn nodes_with_authorities_of_their_own_say_so_and_do_not_fill_the_log() {
     nodes.nodes[last].stop_soon();
     let (status, said) = nodes.fails(last);
     assert!(!status.success());
-    assert!(said.contains("makes a certificate authority of its own"), "{said}");
+    assert!(said.contains("is creating its own certificate authority"), "{said}");
     assert!(said.matches("connection closed").count() <= 2, "{said}");
 }
 
@@ -136,13 +136,13 @@ fn nodes_with_authorities_of_their_own_say_so_and_do_not_fill_the_log() {
 fn a_listener_for_other_machines_without_tls_or_login_is_said_at_the_start() {
     let folder = tempfile::tempdir().unwrap();
     let tls = Server::start(&folder.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
-    assert!(!tls.contains("neither TLS nor a login"), "{tls}");
+    assert!(!tls.contains("neither TLS nor authentication"), "{tls}");
     let mut plain = klamm();
     plain.args(["serve", "--listen", "0.0.0.0:0", "-d"]).arg(folder.path().join("plain"));
     let mut plain = plain.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     BufReader::new(plain.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
     let said = Server { process: plain, address: String::new() }.stop();
-    assert!(said.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor a login"), "{said}");
+    assert!(said.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor authentication"), "{said}");
 }
 
 #[test]
