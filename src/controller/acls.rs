@@ -42,7 +42,9 @@ fn check_count(entries: usize) -> Result<(), Refusal> {
     if entries <= ENTRIES_PER_REQUEST_MAX {
         return Ok(());
     }
-    Err(invalid(format!("One request may change {ENTRIES_PER_REQUEST_MAX} ACLs; this one means {entries}.")))
+    Err(invalid(format!(
+        "The request affects {entries} ACLs; the limit is {ENTRIES_PER_REQUEST_MAX} per request."
+    )))
 }
 
 /// Decides on a whole CreateAcls request.
@@ -104,11 +106,11 @@ fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl
     }
     check_range(host).map_err(|error| invalid(error.to_string()))?;
     if host.contains('/') && context.image().feature(METADATA_VERSION) < LEVEL_RANGES {
-        let message = "Ranges of addresses in ACLs need metadata.version 4.4 or higher.";
+        let message = "CIDR host patterns in ACLs require metadata.version 4.4 or higher.";
         return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
     }
     for (what, text) in
-        [("The resource's name", resource_name), ("The principal", principal), ("The host", host)]
+        [("The resource name", resource_name), ("The principal", principal), ("The host", host)]
     {
         check_text(what, text)?;
     }

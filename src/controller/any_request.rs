@@ -45,7 +45,7 @@ impl AnyAnswer {
     /// In the type that belongs to its request.
     pub(super) fn into_response<A: Answer>(self) -> A {
         let answer: Box<dyn Any> = self.0;
-        *answer.downcast().unwrap_or_else(|_| unreachable!("a request has one type of answer"))
+        *answer.downcast().unwrap_or_else(|_| unreachable!("a request has one response type"))
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn alter(
         let outcome = match &refused {
             Some(refusal) => Err(refusal.clone()),
             None if twice.contains(&entity(entry)) => {
-                Err(invalid("The request has the entity more than once."))
+                Err(invalid("The entity appears more than once in the request."))
             }
             None => alter_one(context, entry, request.validate_only),
         };
@@ -74,7 +74,7 @@ fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Refusal> {
     if bytes <= SETTINGS_BYTES_MAX {
         return Ok(());
     }
-    let message = format!("The quotas have {bytes} bytes; {SETTINGS_BYTES_MAX} are allowed in one request.");
+    let message = format!("The quotas total {bytes} bytes; the limit is {SETTINGS_BYTES_MAX} per request.");
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
@@ -90,7 +90,7 @@ fn alter_one(
     let mut records = Vec::new();
     for op in &entry.ops {
         if !keys.insert(op.key.as_str()) {
-            return Err(invalid(format!("The request has the quota {} more than once.", op.key)));
+            return Err(invalid(format!("The quota key {} appears more than once in the request.", op.key)));
         }
         let is_set = current.get(op.key.as_str());
         if op.remove {
@@ -128,7 +128,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, Refusal> {
         [ADDRESS] => Ok(true),
         [CLIENT_ID | USER] | [CLIENT_ID, USER] => Ok(false),
         types if types.contains(&ADDRESS) => {
-            Err(invalid("An IP address has quotas of its own: it goes with no user and no client id."))
+            Err(invalid("An ip quota entity cannot be combined with a user or a client id."))
         }
         _ => Err(invalid("Invalid client quota entity: a type appears more than once.")),
     }

@@ -200,7 +200,7 @@ fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), R
     if bytes <= SETTINGS_BYTES_MAX {
         return Ok(());
     }
-    let message = format!("The request has {bytes} bytes of settings; {SETTINGS_BYTES_MAX} are allowed.");
+    let message = format!("The request has {bytes} bytes of configs; the limit is {SETTINGS_BYTES_MAX}.");
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
@@ -231,7 +231,7 @@ fn change(
         ConfigResourceType::Group => Scope::Group,
         ConfigResourceType::ClientMetrics => Scope::ClientMetrics,
         ConfigResourceType::BrokerLogger => {
-            return Err(invalid("The levels of loggers cannot be changed while klamm runs."));
+            return Err(invalid("Logger levels cannot be changed at runtime."));
         }
     };
     let before = context.image().configs(resource);
@@ -244,7 +244,7 @@ fn change(
         apply_change(&mut after, scope, change)?;
     }
     check_settings(context, kind, resource, &named, &after)?;
-    check_text("The resource's name", &resource.name)?;
+    check_text("The resource name", &resource.name)?;
     for (name, value) in &after {
         check_text(name, value)?;
     }
@@ -431,7 +431,9 @@ fn check_broker_settings(
         |name: &&&str| broker_key(name).is_some_and(|key| LETS_CLIENTS_IN.contains(&key.name));
     for name in named.iter().filter(lets_clients_in) {
         if whole.text(name).as_deref() == Some("0") {
-            return Err(invalid(format!("{name}=0 is refused: no client could connect to change it again")));
+            return Err(invalid(format!(
+                "{name}=0 is not allowed: no client could connect to change it again"
+            )));
         }
     }
     named.iter().try_for_each(|name| check_thread_count(name, context.config, &whole))
@@ -445,10 +447,10 @@ fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -
     let number = |config: &BrokerConfig| config.text(name).and_then(|text| text.parse::<i64>().ok());
     let (Some(current), Some(wanted)) = (number(before), number(after)) else { return Ok(()) };
     let refuse = |rule: &str| {
-        Err(invalid(format!("{name}={wanted} is refused: it must be {rule} the current value {current}")))
+        Err(invalid(format!("{name}={wanted} is invalid: it must be {rule} the current value {current}")))
     };
     if wanted < 1 && name == "log.cleaner.threads" {
-        return Err(invalid(format!("{name}={wanted} is refused: it must be at least 1")));
+        return Err(invalid(format!("{name}={wanted} is invalid: it must be at least 1")));
     }
     if wanted < current / 2 {
         return refuse("at least half");

@@ -157,7 +157,7 @@ pub(super) fn check_text(what: &str, text: &str) -> Result<(), Refusal> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(());
     }
-    let message = format!("{what} is {} bytes long; {TEXT_BYTES_MAX} are allowed.", text.len());
+    let message = format!("{what} is {} bytes long; the limit is {TEXT_BYTES_MAX}.", text.len());
     Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 

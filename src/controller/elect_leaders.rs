@@ -26,7 +26,7 @@ pub(super) fn elect_leaders(
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
         _ => {
-            answer.refuse(&Refusal::new(ErrorCode::InvalidRequest, "The type of election is unknown."));
+            answer.refuse(&Refusal::new(ErrorCode::InvalidRequest, "Unknown election type."));
             return Decision { records: Vec::new(), answer };
         }
     };

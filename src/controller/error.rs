@@ -13,7 +13,7 @@ pub enum ControllerError {
     #[error(
         "{}: the quorum has the voters {voters:?}, so node {node_id} cannot run alone. Start it as a member, with \
         'klamm serve --node {node_id} --quorum ID@HOST:PORT,…' or its server.properties, beside a majority of the \
-        voters, and give commands -b HOST:PORT. To make it a lone node, first remove the others from the running \
+        voters, and give commands -b HOST:PORT. To make it a standalone node, first remove the others from the running \
         cluster with 'klamm cluster remove-voter' and 'klamm cluster unregister'. 'klamm consume -d' reads its \
         records without a quorum",
         file.display()
@@ -43,7 +43,7 @@ pub enum ControllerError {
     #[error(
         "{}: the cluster has other brokers, {brokers:?}, and this node runs alone. Start it as a member, with \
         'klamm serve --node ID --quorum ID@HOST:PORT,…' or its server.properties, and give commands -b HOST:PORT. To \
-        make it a lone node, first remove the others from the running cluster with 'klamm cluster unregister'",
+        make it a standalone node, first remove the others from the running cluster with 'klamm cluster unregister'",
         file.display()
     )]
     OtherBrokers {
@@ -80,7 +80,7 @@ pub enum ControllerError {
     NewerFormat { file: PathBuf, what: String },
     /// The directory belongs to another cluster.
     #[error(
-        "{}: cluster id {found} is not this broker's {expected}; give each cluster a directory of its own",
+        "{}: unexpected cluster id {found}, expected {expected}; use a separate directory for each cluster",
         file.display()
     )]
     OtherCluster {
@@ -103,10 +103,10 @@ pub enum ControllerError {
     #[error(transparent)]
     Append(#[from] AppendError),
     /// A snapshot could not be written down.
-    #[error("a metadata snapshot cannot be written: {0}")]
+    #[error("cannot write a metadata snapshot: {0}")]
     Snapshot(#[from] SnapshotWriteError),
     /// A record could not be written down.
-    #[error("a metadata record cannot be written: {0}")]
+    #[error("cannot write a metadata record: {0}")]
     Record(String),
     /// The system gave no thread or no random bytes.
     #[error("{0}")]

@@ -34,7 +34,7 @@ pub(super) fn update(
     for update in &request.feature_updates {
         let mut result = UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() };
         let outcome = if twice.contains(update.feature.as_str()) {
-            Err(Refusal::new(ErrorCode::InvalidRequest, "The request has the feature more than once."))
+            Err(Refusal::new(ErrorCode::InvalidRequest, "The feature appears more than once in the request."))
         } else {
             check(context.image(), update, kraft_version).map(|changes| (changes, update))
         };
@@ -49,7 +49,7 @@ pub(super) fn update(
         answer.results.push(result);
     }
     if let Some(refusal) = first_refusal {
-        let message = format!("No feature is updated: {}", refusal.message);
+        let message = format!("No features were updated: {}", refusal.message);
         answer.refuse(&Refusal::new(refusal.code, message));
         records.clear();
     }

@@ -103,11 +103,11 @@ impl Channel {
 /// Why nobody has decided.
 fn nobody_in_office(leader: &Leader, forwards: bool) -> String {
     match leader.id {
-        None => "The cluster has no active controller: its quorum has no leader. Check that most of the voters run."
+        None => "The cluster has no active controller: its quorum has no leader. Check that a majority of the voters is running."
             .to_owned(),
         Some(id) if leader.is_active => format!("Node {id} is resigning as the active controller; try again."),
         Some(id) if !forwards => format!("The active controller is node {id}, not this node."),
-        Some(id) => format!("No active controller answers; the last known one is node {id}."),
+        Some(id) => format!("No active controller is responding; the last known one is node {id}."),
     }
 }
 
@@ -182,7 +182,7 @@ impl Controller {
                 }
                 Err(ref error @ ConnectionError::Refused { ref peer, code }) if !error.is_retriable() => {
                     let why = format!(
-                        "The controller at {peer} takes no requests from this broker: {}",
+                        "The controller at {peer} rejects requests from this broker: {}",
                         code.message()
                     );
                     return self.refuse(request, code, &why);
@@ -229,8 +229,10 @@ impl Controller {
 
     /// Asks whoever is in office, if somebody is.
     async fn ask_once(&self, leader: &Leader, request: &AnyRequest) -> Result<AnyAnswer, ConnectionError> {
-        let nobody =
-            || ConnectionError::Disconnected { peer: "controller".into(), why: "not in office".into() };
+        let nobody = || ConnectionError::Disconnected {
+            peer: "controller".into(),
+            why: "not the active controller".into(),
+        };
         if leader.is_active {
             return self.decide_here(request).await.ok_or_else(nobody);
         }

@@ -78,7 +78,7 @@ pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Res
     match context.image().broker(broker) {
         None => refuse(format!("Broker {broker} is not registered.")),
         Some(found) if found.epoch != epoch => {
-            refuse(format!("Broker {broker} is in epoch {}, not {epoch}.", found.epoch))
+            refuse(format!("Stale broker epoch {epoch} for broker {broker}, expected {}.", found.epoch))
         }
         Some(_) => Ok(()),
     }

@@ -120,7 +120,7 @@ impl Home<'_> {
             return Err(ControllerError::Damaged {
                 file: folder.to_owned(),
                 why: format!(
-                    "the log ends at {} and its records at {}",
+                    "the log end offset is {}, but its readable records end at offset {}",
                     log.log_end_offset(),
                     replayed.end_offset
                 ),
@@ -192,7 +192,7 @@ impl MetadataLog {
             self.log.disk().rename(&path, &deleted).map_err(io(&path))?;
             let due_ms = now_ms.saturating_add(self.log.options().file_delete_delay_ms);
             self.log.deletions().add_file(deleted, due_ms);
-            tracing::info!(snapshot = %path.display(), "metadata snapshot deleted: a later one has replaced it");
+            tracing::info!(snapshot = %path.display(), "metadata snapshot deleted: superseded by a newer one");
         }
         Ok(())
     }

@@ -80,7 +80,7 @@ impl Context<'_> {
             return Ok(());
         }
         let message = format!(
-            "The quota {} is used up: try again in {excess_ms} ms.",
+            "The quota {} is exceeded: try again in {excess_ms} ms.",
             Quota::ControllerMutationRate.name()
         );
         Err(Refusal::new(ErrorCode::ThrottlingQuotaExceeded, message))

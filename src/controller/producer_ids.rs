@@ -39,7 +39,7 @@ fn next_block(
     let first = context.image().next_producer_id();
     let next_producer_id = first
         .checked_add(i64::from(BLOCK_SIZE))
-        .ok_or_else(|| Refusal::new(ErrorCode::UnknownServerError, "All producer ids are used up."))?;
+        .ok_or_else(|| Refusal::new(ErrorCode::UnknownServerError, "The producer id space is exhausted."))?;
     let record = MetadataRecord::from(ProducerIdsRecord {
         broker_id: request.broker_id,
         broker_epoch: request.broker_epoch,

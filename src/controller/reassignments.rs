@@ -140,7 +140,7 @@ fn cancel(
         let first = change.replicas.first().copied();
         if first.is_none() || !may_elect_uncleanly(context.image(), context.config, topic) {
             let message = format!(
-                "No previous replica of {}-{index} has all committed records. Cancelling would lose some, and \
+                "No previous replica of {}-{index} has all committed records. Canceling would lose some, and \
                 unclean.leader.election.enable is off.",
                 topic.name
             );

@@ -94,16 +94,16 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
     if *request.cluster_id != *context.cluster_id {
         return Err(Refusal::new(
             ErrorCode::InconsistentClusterId,
-            format!("This is cluster {}, not {}.", context.cluster_id, request.cluster_id.as_str()),
+            format!("Expected cluster id {}, but got {}.", context.cluster_id, request.cluster_id.as_str()),
         ));
     }
     if request.is_migrating_zk_broker {
-        return invalid("There is no ZooKeeper to migrate from.".to_owned());
+        return invalid("ZooKeeper migration is not supported.".to_owned());
     }
     if let Some(other) =
         request.listeners.iter().find(|it| !SECURITY_PROTOCOLS.contains(&it.security_protocol))
     {
-        return invalid(format!("{} is not a security protocol.", other.security_protocol));
+        return invalid(format!("Unknown security protocol {}.", other.security_protocol));
     }
     check_size(request)?;
     check_life(context, request)?;
@@ -116,7 +116,7 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
     let sizes = [request.listeners.len(), request.features.len(), request.log_dirs.len()];
     if let Some(size) = sizes.into_iter().find(|size| *size > ITEMS_MAX) {
         let message = format!(
-            "The registration has {size} listeners, features or directories; {ITEMS_MAX} are allowed."
+            "The registration has {size} listeners, features or directories; the limit is {ITEMS_MAX}."
         );
         return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
     }
@@ -125,7 +125,7 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
     match names.map(|name| name.len()).find(|len| *len > NAME_BYTES_MAX) {
         None => Ok(()),
         Some(len) => {
-            let message = format!("A name has {len} bytes; {NAME_BYTES_MAX} are allowed.");
+            let message = format!("A name is {len} bytes long; the limit is {NAME_BYTES_MAX}.");
             Err(Refusal::new(ErrorCode::InvalidRegistration, message))
         }
     }
@@ -155,12 +155,12 @@ fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest)
     }
     let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
     if request.log_dirs.is_empty() {
-        return invalid("The registration names no log directory.".to_owned());
+        return invalid("The registration has no log directory.".to_owned());
     }
     let mut seen = BTreeSet::new();
     for directory in &request.log_dirs {
         if directory.is_reserved() || !seen.insert(directory) {
-            return invalid(format!("{directory} is reserved, or named twice."));
+            return invalid(format!("Directory id {directory} is reserved or duplicated."));
         }
         let mut others = image.brokers().values().filter(|broker| broker.id != id);
         if let Some(other) = others.find(|broker| broker.log_dirs.contains(directory)) {
@@ -309,14 +309,14 @@ pub(super) fn unregister_controller(
     let id = request.controller_id;
     let refusal = if context.image().feature(METADATA_VERSION) < LEVEL_UNREGISTER_CONTROLLER {
         let message = format!(
-            "Controllers can be unregistered from metadata.version {LEVEL_UNREGISTER_CONTROLLER} on."
+            "Unregistering a controller requires metadata.version {LEVEL_UNREGISTER_CONTROLLER} or higher."
         );
         Some(Refusal::new(ErrorCode::UnsupportedVersion, message))
     } else if !context.image().controllers().contains_key(&id) {
         let message = format!("Controller {id} is not registered.");
         Some(Refusal::new(ErrorCode::ControllerIdNotRegistered, message))
     } else if id == context.node_id {
-        let message = format!("Controller {id} is the active one.");
+        let message = format!("Controller {id} is the active controller.");
         Some(Refusal::new(ErrorCode::InvalidRequest, message))
     } else {
         None

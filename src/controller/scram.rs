@@ -94,7 +94,7 @@ fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<
             if iterations > *ITERATIONS.end() {
                 return Err(unacceptable("Too many iterations"));
             }
-            check_text("The user's name", user)?;
+            check_text("The user name", user)?;
             if upsertion.salt.len() > SALT_BYTES_MAX || upsertion.salted_password.len() > SALT_BYTES_MAX {
                 return Err(unacceptable("The salt or the salted password is too long"));
             }

@@ -102,7 +102,7 @@ impl<W> Term<W> {
 
     /// The quorum's own records are behind what was decided; nothing waits.
     pub fn go_on_from(&mut self, image: Arc<Image>) {
-        assert!(self.waiting.is_empty(), "what was decided stays");
+        assert!(self.waiting.is_empty(), "uncommitted decisions must not be discarded");
         self.image = image;
     }
 

@@ -74,9 +74,7 @@ pub(super) fn write_snapshot(job: SnapshotJob, commands: Sender<Command>) -> Opt
         // The controller's thread has ended where the node was dropped meanwhile.
         let _ = commands.send(Command::SnapshotWritten(job.head.id, job.write()));
     });
-    thread
-        .inspect_err(|error| tracing::error!(%error, "the thread for a metadata snapshot cannot start"))
-        .ok()
+    thread.inspect_err(|error| tracing::error!(%error, "cannot start the metadata snapshot thread")).ok()
 }
 
 /// The thread; who drops it waits for its end. Nothing is written behind the back of the next one on the directory.
@@ -96,7 +94,7 @@ impl ControllerThread {
     pub(super) fn spawn(run: impl FnOnce() + Send + 'static) -> Result<Self, ControllerError> {
         let thread =
             std::thread::Builder::new().name("controller".to_owned()).spawn(run).map_err(|error| {
-                ControllerError::System(format!("cannot start the controller's thread: {error}"))
+                ControllerError::System(format!("cannot start the controller thread: {error}"))
             })?;
         Ok(Self(Some(thread)))
     }

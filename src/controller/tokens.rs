@@ -238,7 +238,7 @@ pub(super) fn remove_expired(context: &mut Context<'_>, now_ms: i64) -> Decision
     let tokens = context.image().delegation_tokens().values();
     let records: Vec<_> = tokens.filter(|token| is_expired(token, now_ms)).map(removal).collect();
     if !records.is_empty() {
-        tracing::info!(tokens = records.len(), "expired delegation tokens are removed");
+        tracing::info!(tokens = records.len(), "removing expired delegation tokens");
     }
     match context.apply(&records) {
         Ok(()) => Decision { records, answer: () },

@@ -75,7 +75,10 @@ fn delete_one(
     }
     let (name, topic_id, partitions) = (topic.name.as_str().into(), topic.id, topic.partitions.len());
     if twice.contains(&topic_id) {
-        return Err(Refusal::new(ErrorCode::InvalidRequest, "The request has the topic more than once."));
+        return Err(Refusal::new(
+            ErrorCode::InvalidRequest,
+            "The topic appears more than once in the request.",
+        ));
     }
     context.charge(partitions)?;
     let record = RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() };
@@ -163,7 +166,7 @@ fn add_partitions(
         return Err(Refusal::new(
             ErrorCode::PolicyViolation,
             format!(
-                "Excessively large number of partitions per request: {PARTITIONS_PER_REQUEST_MAX} are allowed."
+                "Excessively large number of partitions per request: the limit is {PARTITIONS_PER_REQUEST_MAX}."
             ),
         ));
     }

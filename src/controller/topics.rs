@@ -77,7 +77,7 @@ fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<
             ErrorCode::PolicyViolation,
             format!(
                 "Excessively large number of partitions per request: {partitions} with {bytes} bytes of settings; \
-                {PARTITIONS_PER_REQUEST_MAX} and {SETTINGS_BYTES_MAX} are allowed."
+                the limits are {PARTITIONS_PER_REQUEST_MAX} and {SETTINGS_BYTES_MAX}."
             ),
         ));
     }

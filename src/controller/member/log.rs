@@ -296,8 +296,13 @@ impl QuorumLog for ReplicaLog {
             batch.check_crc().map_err(|error| AppendRefused::Damaged(error.to_string()))?;
             let header = &batch.header;
             if header.base_offset != next || header.leader_epoch < epoch {
-                let why = format!("a batch at {} of epoch {}", header.base_offset, header.leader_epoch);
-                return Err(AppendRefused::Damaged(format!("{why} after {next} of epoch {epoch}")));
+                let why = format!(
+                    "unexpected batch at offset {} with epoch {}",
+                    header.base_offset, header.leader_epoch
+                );
+                return Err(AppendRefused::Damaged(format!(
+                    "{why}, expected offset {next} and epoch {epoch} or later"
+                )));
             }
             (next, epoch) = (header.next_offset(), header.leader_epoch);
             timestamp_ms = timestamp_ms.max(header.max_timestamp_ms);
@@ -370,7 +375,7 @@ impl QuorumLog for ReplicaLog {
             self.begin_part(snapshot).map_err(|error| failure(&error))?;
         }
         let Some(part) = &self.part else {
-            return Err(LogFailure("a part of the snapshot came before its beginning".to_owned()));
+            return Err(LogFailure("received a snapshot chunk before the first chunk".to_owned()));
         };
         part.file.write_at(&mut [IoSlice::new(bytes)], position).map_err(|error| failure(&error))
     }
@@ -381,7 +386,7 @@ impl QuorumLog for ReplicaLog {
         membership: &mut Membership,
     ) -> Result<(), AppendRefused> {
         let Some(part) = self.part.take() else {
-            return Err(AppendRefused::Damaged("the leader sent no bytes of the snapshot".to_owned()));
+            return Err(AppendRefused::Damaged("the leader sent no snapshot data".to_owned()));
         };
         let replay = self.install(named(snapshot), &part)?;
         membership.clear();

@@ -57,8 +57,9 @@ pub(super) fn spawn(
     calls: ConnectionOptions,
     answers: Answers,
 ) -> Result<(Peers, JoinHandle<()>), ControllerError> {
-    let system =
-        |error: io::Error| ControllerError::System(format!("cannot start the quorum's thread: {error}"));
+    let system = |error: io::Error| {
+        ControllerError::System(format!("cannot start the quorum network thread: {error}"))
+    };
     let (sender, receiver) = mpsc::unbounded_channel();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(system)?;
     let options = ConnectionOptions {
@@ -98,7 +99,7 @@ async fn run(
                 report_other_cluster(&slot, &endpoint, &cluster_id).await;
             }
             if let Err(error) = &result {
-                tracing::debug!(%error, "another node of the quorum did not answer a request");
+                tracing::debug!(%error, "request to a quorum peer failed");
             }
             let result = result.map_err(|error| match error {
                 ConnectionError::Connect { source, .. }

@@ -73,10 +73,10 @@ fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
     let address = voter.endpoints.first().map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
     let what = match failure {
         CallFailure::Refused => "nothing listens",
-        CallFailure::Lost => "no controller answers",
+        CallFailure::Lost => "no controller is responding",
     };
     format!(
-        "Node {id} is not added: {what} at {address}. Check the address, or restart the node with a controller \
+        "Node {id} was not added: {what} at {address}. Check the address, or restart the node with a controller \
         listener there: add {id}@{address} to its --quorum, or set process.roles=broker,controller and listeners."
     )
 }
@@ -111,10 +111,10 @@ impl<L: QuorumLog> Quorum<L> {
     /// What has to hold before any change.
     fn check_change(&self) -> Result<(), Refused> {
         let Role::Leader(office) = &self.role else {
-            return Err((ErrorCode::NotLeaderOrFollower, "This node does not lead the quorum.".to_owned()));
+            return Err((ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader.".to_owned()));
         };
         if self.membership.kraft_version() < 1 {
-            let message = "The voters are static (kraft.version 0): controller.quorum.voters says who votes. Upgrade \
+            let message = "The voters are static (kraft.version 0): controller.quorum.voters defines them. Upgrade \
                            kraft.version to 1 first.";
             return Err((ErrorCode::UnsupportedVersion, message.to_owned()));
         }
@@ -122,7 +122,8 @@ impl<L: QuorumLog> Quorum<L> {
         let is_settled = committed
             .is_some_and(|known| self.membership.voters_offset().is_none_or(|offset| offset < known));
         if office.change.is_some() || !is_settled {
-            let message = "Another change of the voters, or the leader's first record, is not committed yet. Try again.";
+            let message =
+                "Another voter change, or the leader's first record, is not committed yet. Try again.";
             return Err((ErrorCode::RequestTimedOut, message.to_owned()));
         }
         Ok(())
@@ -134,7 +135,7 @@ impl<L: QuorumLog> Quorum<L> {
             VoterChangeRequest::Add { voter, .. } => {
                 let id = voter.key.id;
                 if voters.get(id).is_some() {
-                    return Err((ErrorCode::DuplicateVoter, format!("Node {id} is a voter already.")));
+                    return Err((ErrorCode::DuplicateVoter, format!("Node {id} is already a voter.")));
                 }
                 if voter.key.directory_id.is_zero() || voter.endpoints.is_empty() {
                     let message = format!("Node {id} needs a directory id and a listener to become a voter.");
