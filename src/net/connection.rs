@@ -96,7 +96,7 @@ pub struct Connection<S: Service> {
     outbox: Outbox,
     share: Share,
     limits: Arc<Limits>,
-    watch: Watch,
+    watch: Timeouts,
     /// Set while the client is throttled.
     hold: Option<Hold>,
     /// Set when reading has stopped. The connection closes with this reason once the responses are sent.
@@ -123,7 +123,7 @@ impl<S: Service> Connection<S> {
             queued_bytes: 0,
             outbox: Outbox::default(),
             share: budget.share(),
-            watch: Watch::new(clock),
+            watch: Timeouts::new(clock),
             limits,
             hold: None,
             ending: None,
@@ -160,7 +160,7 @@ impl<S: Service> Connection<S> {
     /// Reads, serves and writes until no progress is possible.
     fn poll_serve(&mut self, context: &mut Context<'_>) -> Result<Poll<Closed>, Closed> {
         loop {
-            self.collect_answers(context);
+            self.collect_responses(context);
             let written = self.outbox.poll_send(context, &mut self.socket, &mut self.watch.moved)?;
             if self.ending.is_some() {
                 if written.is_pending() || !self.answers.is_empty() {
@@ -168,7 +168,7 @@ impl<S: Service> Connection<S> {
                 }
                 return Ok(Poll::Ready(self.ending.take().unwrap_or(Closed::ByPeer)));
             }
-            if self.is_full(context) || self.is_held(context) {
+            if self.is_full(context) || self.is_throttled(context) {
                 return Ok(Poll::Pending);
             }
             if !self.serve_frames(context) && self.poll_read(context)?.is_pending() {
@@ -180,24 +180,25 @@ impl<S: Service> Connection<S> {
     /// Whether reading must pause because too many responses or bytes are queued.
     fn is_full(&mut self, context: &Context<'_>) -> bool {
         let memory = self.queued_bytes + self.outbox.memory_bytes();
-        self.owes_enough() || !self.share.set(charged(memory) + self.reader.charged_bytes(), context.waker())
+        self.has_too_many_responses()
+            || !self.share.set(charged(memory) + self.reader.charged_bytes(), context.waker())
     }
 
     /// Whether reading must pause because the client is throttled.
-    fn is_held(&mut self, context: &mut Context<'_>) -> bool {
+    fn is_throttled(&mut self, context: &mut Context<'_>) -> bool {
         self.hold.take_if(|hold| hold.poll_end(context).is_ready());
         self.hold.is_some()
     }
 
     /// Throttles the connection, unless it is throttled for longer already.
-    fn hold_for(&mut self, pause: Duration) {
+    fn throttle_for(&mut self, pause: Duration) {
         let end = self.watch.clock.elapsed().saturating_add(pause);
         if self.hold.as_ref().is_none_or(|hold| hold.end() < end) {
             self.hold = Some(Hold::until(end, &self.watch.clock));
         }
     }
 
-    fn owes_enough(&self) -> bool {
+    fn has_too_many_responses(&self) -> bool {
         self.unanswered >= self.limits.unanswered_max
             || self.outbox.is_crowded()
             || self.queued_bytes + self.outbox.memory_bytes() > self.limits.answer_bytes_max
@@ -227,7 +228,10 @@ impl<S: Service> Connection<S> {
     /// Passes the complete frames in the buffer to the service. Returns whether there were any.
     fn serve_frames(&mut self, context: &mut Context<'_>) -> bool {
         let mut served = false;
-        while self.reader.is_partial() && self.ending.is_none() && self.hold.is_none() && !self.owes_enough()
+        while self.reader.is_partial()
+            && self.ending.is_none()
+            && self.hold.is_none()
+            && !self.has_too_many_responses()
         {
             match self.serve_next(context) {
                 Ok(true) => {}
@@ -236,7 +240,7 @@ impl<S: Service> Connection<S> {
             }
             served = true;
         }
-        self.watch.is_stranger = self.service.stranger(&self.session).is_some();
+        self.watch.is_unauthenticated = self.service.stranger(&self.session).is_some();
         served
     }
 
@@ -272,7 +276,7 @@ impl<S: Service> Connection<S> {
             Reply::Now(Answer::Send(pieces)) if self.answers.is_empty() => return self.outbox.push(pieces),
             Reply::Now(Answer::Hold { pieces, pause }) if self.answers.is_empty() => {
                 self.outbox.push(pieces);
-                return self.hold_for(pause);
+                return self.throttle_for(pause);
             }
             Reply::Now(ref answer) => self.queued_bytes += memory_bytes(answer),
             Reply::Later(_) => self.waiting_count += 1,
@@ -282,7 +286,7 @@ impl<S: Service> Connection<S> {
     }
 
     /// Polls delayed responses, and moves those at the front of the queue to the outbox.
-    fn collect_answers(&mut self, context: &mut Context<'_>) {
+    fn collect_responses(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
             for Served { reply, .. } in &mut self.answers {
                 if let Reply::Later(future) = reply
@@ -302,7 +306,7 @@ impl<S: Service> Connection<S> {
                 Answer::Send(pieces) => self.outbox.push(pieces),
                 Answer::Hold { pieces, pause } => {
                     self.outbox.push(pieces);
-                    self.hold_for(pause);
+                    self.throttle_for(pause);
                 }
                 Answer::Silence => {}
                 Answer::Close { reason } => self.end(reason),
@@ -349,22 +353,22 @@ enum State {
 }
 
 /// Enforces the timeouts with one timer, which is reset only when it fires or when an idle connection becomes active.
-struct Watch {
+struct Timeouts {
     clock: Arc<dyn Clock>,
     timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
     opened_at: Duration,
     moved: u64,
     frames: u64,
     /// The peer has not authenticated yet.
-    is_stranger: bool,
+    is_unauthenticated: bool,
     /// The last observed progress, unchanged since `since`.
     seen: (State, u64, u64),
     since: Duration,
     /// There was no progress between two checks, so the timer waits for the whole idle timeout.
-    is_resting: bool,
+    is_idle: bool,
 }
 
-impl Watch {
+impl Timeouts {
     fn new(clock: Arc<dyn Clock>) -> Self {
         let now = clock.elapsed();
         Self {
@@ -373,10 +377,10 @@ impl Watch {
             opened_at: now,
             moved: 0,
             frames: 0,
-            is_stranger: false,
+            is_unauthenticated: false,
             seen: (State::Quiet, 0, 0),
             since: now,
-            is_resting: false,
+            is_idle: false,
         }
     }
 
@@ -388,7 +392,7 @@ impl Watch {
         limits: &Limits,
         reader: &FrameReader,
     ) -> Poll<Closed> {
-        if self.is_resting && self.seen != (state, self.moved, self.frames) {
+        if self.is_idle && self.seen != (state, self.moved, self.frames) {
             self.timer = None;
         }
         loop {
@@ -420,7 +424,7 @@ impl Watch {
             State::Receiving => (state, 0, self.frames),
             _ => (state, self.moved, self.frames),
         };
-        self.is_resting = state == State::Quiet && seen == self.seen;
+        self.is_idle = state == State::Quiet && seen == self.seen;
         if seen != self.seen {
             self.seen = seen;
             self.since = now;
@@ -429,14 +433,14 @@ impl Watch {
             let deadline = self.opened_at + limits.first_request_max.max(reader.time_allowed(Duration::ZERO));
             return if now >= deadline { Err(Closed::NoRequest(now - self.opened_at)) } else { Ok(deadline) };
         }
-        if self.is_stranger {
+        if self.is_unauthenticated {
             let deadline = self.opened_at + limits.first_request_max;
             return if now >= deadline { Err(Closed::NoLogin(now - self.opened_at)) } else { Ok(deadline) };
         }
         let (allowed, look_again) = match state {
             State::Serving => return Ok(now + limits.idle_max),
             State::Receiving => (reader.time_allowed(limits.partial_frame_max), limits.partial_frame_max),
-            State::Quiet if self.is_resting => (limits.idle_max, limits.idle_max),
+            State::Quiet if self.is_idle => (limits.idle_max, limits.idle_max),
             State::Quiet => (limits.idle_max, limits.idle_max.min(limits.partial_frame_max)),
         };
         let quiet = now.saturating_sub(self.since);

@@ -158,7 +158,7 @@ pub trait Service: Send + Sync + 'static {
 
     /// Offers all complete frames before the first goes to [`Service::call`]. The service may serve some at the front
     /// together, without copying them.
-    fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames<'_>) -> Option<Vec<Served>> {
+    fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames) -> Option<Vec<Served>> {
         None
     }
 

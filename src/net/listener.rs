@@ -17,7 +17,7 @@ use tracing::{debug, info, warn};
 
 use super::budget::Budget;
 use super::connection::{Closed, Connection};
-use super::quotas::{ConnectionQuotas, Place, Refused};
+use super::quotas::{ConnectionQuotas, ConnectionSlot, Rejected};
 use super::socket::Socket;
 use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
@@ -25,7 +25,7 @@ use super::{Limits, Peer, Service};
 /// How long to wait when the process has no file descriptor left for a connection.
 pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(200);
 /// How many throttled connections are held open before closing; further ones are closed immediately.
-const HELD_MAX: usize = 1_000;
+const THROTTLED_MAX: usize = 1_000;
 
 const LISTEN: &str = "--listen";
 
@@ -240,7 +240,7 @@ impl<S: Service> Gate<S> {
         let (alive, drained) = mpsc::channel(1);
         let stop = watch::Sender::new(Stop::No);
         let clock = ClockHandle(clock);
-        let (limits, held) = (Arc::new(limits), Arc::new(Semaphore::new(HELD_MAX)));
+        let (limits, held) = (Arc::new(limits), Arc::new(Semaphore::new(THROTTLED_MAX)));
         let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive };
         Self { shared: Arc::new(shared), drained }
     }
@@ -293,7 +293,7 @@ async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener
         match listener.accept().await {
             Ok((socket, peer)) => match shared.quotas.admit(&peer.listener, peer.ip).await {
                 Ok(place) => admit(shared, listener, socket, peer, place),
-                Err(refused) => turn_away(shared, socket, &peer, refused),
+                Err(refused) => reject(shared, socket, &peer, refused),
             },
             Err(error) => {
                 warn!(listener = listener.name(), "cannot accept a connection: {error}");
@@ -303,28 +303,34 @@ async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener
     }
 }
 
-fn admit<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener, socket: Socket, peer: Peer, place: Place) {
+fn admit<S: Service>(
+    shared: &Arc<Shared<S>>,
+    listener: &Listener,
+    socket: Socket,
+    peer: Peer,
+    place: ConnectionSlot,
+) {
     if let Socket::Tcp(stream) = &socket {
         set_options(stream, &shared.limits);
     }
     match (&listener.tls, socket) {
-        (Some(tls), Socket::Tcp(stream)) => greet(shared, Arc::clone(tls), stream, peer, place),
+        (Some(tls), Socket::Tcp(stream)) => handshake_and_serve(shared, Arc::clone(tls), stream, peer, place),
         (_, socket) => serve(shared, socket, peer, Some(place)),
     }
 }
 
 /// Closes a connection that exceeds the limits of its address; after a delay if the limit is a rate.
-fn turn_away<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Refused) {
+fn reject<S>(shared: &Shared<S>, socket: Socket, peer: &Peer, refused: Rejected) {
     let peer = &*peer.address;
     let pause = match refused {
-        Refused::TooMany { max } => {
+        Rejected::TooMany { max } => {
             info!(
                 peer,
                 "connection rejected: its address already has {max} connections (max.connections.per.ip)"
             );
             return;
         }
-        Refused::TooFast { pause } => pause,
+        Rejected::TooFast { pause } => pause,
     };
     debug!(peer, "connection rejected: its address exceeds the connection rate (connection_creation_rate)");
     let Ok(held) = Arc::clone(&shared.held).try_acquire_owned() else { return };
@@ -352,24 +358,24 @@ fn set_options(stream: &TcpStream, limits: &Limits) {
     }
 }
 
-fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place: Option<Place>) {
+fn serve<S: Service>(shared: &Arc<Shared<S>>, socket: Socket, peer: Peer, place: Option<ConnectionSlot>) {
     let connection = open(shared, socket, &peer);
     let mut stop = shared.stop.subscribe();
     let alive = shared.alive.clone();
     task::spawn(async move {
         let closed = connection.run(reading_stops(&mut stop)).await;
-        say(&closed, &peer);
+        log_close(&closed, &peer);
         drop((place, alive));
     });
 }
 
 /// Serves a client after the TLS handshake. Until then it has no session, and at most rustls' 64 KiB of memory.
-fn greet<S: Service>(
+fn handshake_and_serve<S: Service>(
     shared: &Arc<Shared<S>>,
     tls: Arc<TlsServer>,
     stream: TcpStream,
     mut peer: Peer,
-    place: Place,
+    place: ConnectionSlot,
 ) {
     let mut stop = shared.stop.subscribe();
     let (shared, alive) = (Arc::clone(shared), shared.alive.clone());
@@ -389,7 +395,7 @@ fn greet<S: Service>(
             }
             Err(closed) => closed,
         };
-        say(&closed, &peer);
+        log_close(&closed, &peer);
         drop((place, alive));
     });
 }
@@ -404,7 +410,7 @@ async fn reading_stops(stop: &mut watch::Receiver<Stop>) {
     let _ = stop.wait_for(|stop| *stop >= Stop::Reading).await;
 }
 
-fn say(closed: &Closed, peer: &Peer) {
+fn log_close(closed: &Closed, peer: &Peer) {
     if closed.is_misbehaviour() {
         warn!(peer = &*peer.address, listener = &*peer.listener, "connection closed: {closed}");
     } else {

@@ -88,8 +88,8 @@ impl fmt::Debug for Shared {
 struct State {
     limits: ConnectionLimits,
     address_rates: AddressRates,
-    all: Taken,
-    listeners: HashMap<Arc<str>, Taken>,
+    all: Usage,
+    listeners: HashMap<Arc<str>, Usage>,
     /// Connections per address.
     addresses: HashMap<IpAddr, u32>,
     /// The creation rate of each address that has a limit.
@@ -99,28 +99,28 @@ struct State {
 
 /// The usage of one listener or of the whole broker.
 #[derive(Debug, Default)]
-struct Taken {
+struct Usage {
     count: usize,
     made: Rate,
 }
 
 /// One counted connection; released on drop.
 #[derive(Debug)]
-pub struct Place {
+pub struct ConnectionSlot {
     listener: Arc<str>,
-    _address: Option<AddressPlace>,
+    _address: Option<AddressSlot>,
     shared: Arc<Shared>,
 }
 
 #[derive(Debug)]
-struct AddressPlace {
+struct AddressSlot {
     ip: IpAddr,
     shared: Arc<Shared>,
 }
 
 /// A connection's address exceeds its limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refused {
+pub enum Rejected {
     TooMany {
         max: u32,
     },
@@ -136,7 +136,7 @@ impl ConnectionQuotas {
         let state = State {
             limits,
             address_rates,
-            all: Taken::default(),
+            all: Usage::default(),
             listeners: HashMap::new(),
             addresses: HashMap::new(),
             made: HashMap::new(),
@@ -156,14 +156,14 @@ impl ConnectionQuotas {
     }
 
     /// Waits until a new connection on `listener` may be served, and counts it.
-    pub async fn admit(&self, listener: &Arc<str>, ip: Option<IpAddr>) -> Result<Place, Refused> {
+    pub async fn admit(&self, listener: &Arc<str>, ip: Option<IpAddr>) -> Result<ConnectionSlot, Rejected> {
         let address = match ip {
             Some(ip) => Some(self.admit_address(ip)?),
             None => None,
         };
         let pause = {
             let now_ms = self.shared.clock.elapsed_ms();
-            self.shared.state.lock().come(listener, now_ms)
+            self.shared.state.lock().record_arrival(listener, now_ms)
         };
         if !pause.is_zero() {
             self.shared.clock.wait(pause).await;
@@ -173,18 +173,18 @@ impl ConnectionQuotas {
             let changed = self.shared.changed.notified();
             if self.shared.state.lock().enter(listener) {
                 let (listener, shared) = (Arc::clone(listener), Arc::clone(&self.shared));
-                return Ok(Place { listener, _address: address, shared });
+                return Ok(ConnectionSlot { listener, _address: address, shared });
             }
             changed.await;
         }
     }
 
-    fn admit_address(&self, ip: IpAddr) -> Result<AddressPlace, Refused> {
+    fn admit_address(&self, ip: IpAddr) -> Result<AddressSlot, Rejected> {
         let now_ms = self.shared.clock.elapsed_ms();
         let mut state = self.shared.state.lock();
-        let pause = state.come_from(ip, now_ms);
+        let pause = state.record_from(ip, now_ms);
         if !pause.is_zero() {
-            return Err(Refused::TooFast { pause });
+            return Err(Rejected::TooFast { pause });
         }
         let max = *state.limits.overrides.get(&ip).unwrap_or(&state.limits.per_ip_max);
         let count = state.addresses.entry(ip).or_default();
@@ -192,23 +192,23 @@ impl ConnectionQuotas {
             if *count == 0 {
                 state.addresses.remove(&ip);
             }
-            return Err(Refused::TooMany { max });
+            return Err(Rejected::TooMany { max });
         }
         *count += 1;
-        Ok(AddressPlace { ip, shared: Arc::clone(&self.shared) })
+        Ok(AddressSlot { ip, shared: Arc::clone(&self.shared) })
     }
 }
 
 impl State {
     /// Records a connection on `listener`, and returns its throttle time.
-    fn come(&mut self, listener: &Arc<str>, now_ms: i64) -> Duration {
+    fn record_arrival(&mut self, listener: &Arc<str>, now_ms: i64) -> Duration {
         let window = self.limits.window;
         let own = self.listeners.entry(Arc::clone(listener)).or_default();
-        let pause = own.made.make(self.limits.of(listener).rate, window, now_ms);
+        let pause = own.made.record_connection(self.limits.of(listener).rate, window, now_ms);
         if self.limits.protects(listener) {
             return pause;
         }
-        pause.max(self.all.made.make(self.limits.all.rate, window, now_ms))
+        pause.max(self.all.made.record_connection(self.limits.all.rate, window, now_ms))
     }
 
     /// Counts a connection on `listener`, unless a limit is reached.
@@ -224,7 +224,7 @@ impl State {
     }
 
     /// Records a connection from `ip`, and returns its throttle time.
-    fn come_from(&mut self, ip: IpAddr, now_ms: i64) -> Duration {
+    fn record_from(&mut self, ip: IpAddr, now_ms: i64) -> Duration {
         let Some(limit) = self.address_rates.find(ip) else { return Duration::ZERO };
         let window = self.limits.window;
         if now_ms - self.swept_ms >= window.length_ms() {
@@ -233,7 +233,7 @@ impl State {
             self.made.shrink_to_fit();
         }
         let made = self.made.entry(ip).or_default();
-        let pause = made.make(Some(limit), window, now_ms);
+        let pause = made.record_connection(Some(limit), window, now_ms);
         if !pause.is_zero() {
             // A rejected connection does not count.
             made.record(window, now_ms, -1.0);
@@ -242,13 +242,13 @@ impl State {
     }
 }
 
-trait Make {
+trait CreationRate {
     /// Records a connection, and returns its throttle time: at most one sample, as in Kafka.
-    fn make(&mut self, limit: Option<f64>, window: RateWindow, now_ms: i64) -> Duration;
+    fn record_connection(&mut self, limit: Option<f64>, window: RateWindow, now_ms: i64) -> Duration;
 }
 
-impl Make for Rate {
-    fn make(&mut self, limit: Option<f64>, window: RateWindow, now_ms: i64) -> Duration {
+impl CreationRate for Rate {
+    fn record_connection(&mut self, limit: Option<f64>, window: RateWindow, now_ms: i64) -> Duration {
         let Some(limit) = limit else { return Duration::ZERO };
         self.record(window, now_ms, 1.0);
         let excess_ms = self.excess_ms(window, now_ms, limit).min(window.sample_ms);
@@ -256,7 +256,7 @@ impl Make for Rate {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut state = self.shared.state.lock();
         state.all.count -= 1;
@@ -268,7 +268,7 @@ impl Drop for Place {
     }
 }
 
-impl Drop for AddressPlace {
+impl Drop for AddressSlot {
     fn drop(&mut self) {
         let mut state = self.shared.state.lock();
         if let Some(count) = state.addresses.get_mut(&self.ip) {
@@ -320,7 +320,11 @@ mod tests {
         }
 
         /// What becomes of a connection right now.
-        fn try_admit(&self, listener: &Arc<str>, ip: Option<IpAddr>) -> Option<Result<Place, Refused>> {
+        fn try_admit(
+            &self,
+            listener: &Arc<str>,
+            ip: Option<IpAddr>,
+        ) -> Option<Result<ConnectionSlot, Rejected>> {
             look(pin!(self.quotas.admit(listener, ip)))
         }
 
@@ -347,8 +351,8 @@ mod tests {
         let admit = |ip| world.try_admit(&world.clients, ip).unwrap();
         let first = admit(Some(ip(1))).unwrap();
         let _second = admit(Some(ip(1))).unwrap();
-        assert_eq!(admit(Some(ip(1))).unwrap_err(), Refused::TooMany { max: 2 });
-        assert_eq!(admit(Some(ip(2))).unwrap_err(), Refused::TooMany { max: 0 });
+        assert_eq!(admit(Some(ip(1))).unwrap_err(), Rejected::TooMany { max: 2 });
+        assert_eq!(admit(Some(ip(2))).unwrap_err(), Rejected::TooMany { max: 0 });
         assert!(admit(None).is_ok(), "a Unix socket has no address");
         drop(first);
         assert!(admit(Some(ip(1))).is_ok());
@@ -412,7 +416,7 @@ mod tests {
         }
         for _ in 0..1_000 {
             let pause = Duration::from_millis(500);
-            assert_eq!(admit(1).unwrap_err(), Refused::TooFast { pause }, "the refused do not count");
+            assert_eq!(admit(1).unwrap_err(), Rejected::TooFast { pause }, "the refused do not count");
         }
         assert!(admit(2).is_ok());
         world.pass(500);

@@ -42,7 +42,7 @@ impl Scrapes {
         }
     }
 
-    async fn ask(&self) -> Page {
+    async fn scrape(&self) -> Page {
         match self.survey().await {
             Ok(survey) => {
                 self.log(&survey.troubles);
@@ -73,7 +73,7 @@ impl Scrapes {
 impl Pages for Scrapes {
     async fn page(&self, path: &str) -> Option<Page> {
         match path {
-            METRICS => Some(self.page.get(self.ask()).await),
+            METRICS => Some(self.page.get(self.scrape()).await),
             // kafka_exporter uses the second path.
             "/health" | "/healthz" => Some(Page::line(200, "healthy")),
             "/" => Some(Page::line(200, format_args!("the metrics are at {METRICS}"))),

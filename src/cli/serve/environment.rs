@@ -39,16 +39,16 @@ const NO_SETTINGS: [&str; 12] = [
     "PORT_*",
 ];
 /// Keys of the images for files in [`SECRETS`], and the keys of Kafka that they stand for.
-const SECRET_FILES: [(&str, &str, Holds); 5] = [
-    ("ssl.keystore.filename", "ssl.keystore.location", Holds::File),
-    ("ssl.keystore.credentials", "ssl.keystore.password", Holds::Password),
-    ("ssl.key.credentials", "ssl.key.password", Holds::Password),
-    ("ssl.truststore.filename", "ssl.truststore.location", Holds::File),
-    ("ssl.truststore.credentials", "ssl.truststore.password", Holds::Password),
+const SECRET_FILES: [(&str, &str, SecretKind); 5] = [
+    ("ssl.keystore.filename", "ssl.keystore.location", SecretKind::File),
+    ("ssl.keystore.credentials", "ssl.keystore.password", SecretKind::Password),
+    ("ssl.key.credentials", "ssl.key.password", SecretKind::Password),
+    ("ssl.truststore.filename", "ssl.truststore.location", SecretKind::File),
+    ("ssl.truststore.credentials", "ssl.truststore.password", SecretKind::Password),
 ];
 
 #[derive(Clone, Copy)]
-enum Holds {
+enum SecretKind {
     /// The path is the value.
     File,
     /// The first line is the value.
@@ -130,7 +130,7 @@ pub(super) fn read(
             KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG"
         );
     }
-    add_places(&mut settings, file);
+    add_defaults(&mut settings, file);
     let topics = variables.get("KAFKA_CREATE_TOPICS").map_or(Ok(Vec::new()), |list| {
         let separator = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").map_or("", String::as_str);
         topics::parse_list(list, separator).map_err(|why| usage(format!("KAFKA_CREATE_TOPICS: {why}")))
@@ -157,8 +157,8 @@ fn find_secrets(settings: &mut BTreeMap<String, String>, folder: &Path) -> anyho
         let Some(name) = settings.remove(theirs).filter(|name| !name.is_empty()) else { continue };
         let path = folder.join(name);
         let value = match holds {
-            Holds::File => path.display().to_string(),
-            Holds::Password => {
+            SecretKind::File => path.display().to_string(),
+            SecretKind::Password => {
                 let text = fs::read_to_string(&path);
                 let text = text.with_context(|| format!("cannot read {} ({theirs})", path.display()))?;
                 text.lines().next().unwrap_or_default().to_owned()
@@ -181,7 +181,7 @@ fn forget_zookeeper(settings: &mut BTreeMap<String, String>) {
 }
 
 /// Adds the default listeners and log directory.
-fn add_places(settings: &mut BTreeMap<String, String>, file: &[(String, String)]) {
+fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String)]) {
     // Images set these to the empty string.
     for name in ["listeners", "advertised.listeners"] {
         if settings.get(name).is_some_and(|value| value.trim().is_empty()) {
@@ -221,7 +221,7 @@ fn everywhere(advertised: &str) -> String {
 }
 
 /// Prints Kafka's startup lines, which test containers and scripts wait for.
-pub(super) fn say_ready(ready: &Ready, output: &mut Output) -> anyhow::Result<()> {
+pub(super) fn print_startup_lines(ready: &Ready, output: &mut Output) -> anyhow::Result<()> {
     let node = ready.node;
     if !ready.listeners.is_empty() {
         output.line(format_args!(

@@ -10,7 +10,7 @@ const KEY: &str = "metadata.log.dir";
 /// Ignores the setting if the first `-d` has a metadata log: released versions ignored it beside `-d`, and such a
 /// command line must keep working. If it is another path to one of the `-d` directories, it is replaced by that
 /// directory's path.
-pub(super) fn settle(layers: &mut Layers) {
+pub(super) fn reconcile(layers: &mut Layers) {
     let Layers { dirs, flags, .. } = layers;
     let (Some(first), Some((_, asked))) = (dirs.first(), flags.iter_mut().rfind(|(name, _)| name == KEY))
     else {

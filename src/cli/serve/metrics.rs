@@ -16,7 +16,7 @@ impl Args {
     }
 }
 
-pub(super) fn warn_of_open_door(config: &BrokerConfig) {
+pub(super) fn warn_if_public(config: &BrokerConfig) {
     if let Some(address) = config.metrics_listener.as_ref().filter(|address| !address.is_local()) {
         tracing::warn!(
             "metrics ({address}) have neither TLS nor authentication: anyone who reaches them can read the names of topics, groups and \

@@ -9,7 +9,7 @@ mod environment;
 mod metadata_dir;
 mod metrics;
 mod registry;
-mod supervisor;
+mod systemd;
 mod topics;
 mod users;
 
@@ -141,7 +141,7 @@ pub struct Args {
 
 /// What the node sets up at startup besides the broker.
 #[derive(Default)]
-struct Own {
+struct Startup {
     tls: Option<BootstrapCertificates>,
     users: Option<BootstrapUsers>,
     /// The directory of the client properties files.
@@ -169,8 +169,8 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_for_image {
         environment::add_to(&mut layers, &mut topics)?;
     }
-    metadata_dir::settle(&mut layers);
-    let tls = tls.map(|folder| own_tls(folder.as_deref(), &layers)).transpose()?;
+    metadata_dir::reconcile(&mut layers);
+    let tls = tls.map(|folder| bootstrap_certificates(folder.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
@@ -179,14 +179,14 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         tracing::warn!("{warning}");
     }
     topics::check(&topics, &config)?;
-    warn_of_open_doors(&config);
-    metrics::warn_of_open_door(&config);
+    warn_of_unprotected_listeners(&config);
+    metrics::warn_if_public(&config);
     for dir in &config.log_dirs {
         check_dir_argument(dir)?;
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
     }
     let (config, own) = prepare(config, tls, users)?;
-    let mut own = Own { topics, registry, is_for_image, timeout, ..own };
+    let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
     let workers = available_parallelism().map_or(2, usize::from);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -221,7 +221,7 @@ fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow
     AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {place}"))
 }
 
-fn own_tls(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
+fn bootstrap_certificates(folder: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
     let folder = folder.or(layers.dirs.first().map(PathBuf::as_path));
     let folder = folder.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
     Ok(BootstrapCertificates::new(folder, layers.dirs.first().map_or(folder, PathBuf::as_path)))
@@ -232,7 +232,7 @@ fn prepare(
     config: BrokerConfig,
     tls: Option<BootstrapCertificates>,
     users: Vec<BootstrapUser>,
-) -> anyhow::Result<(BrokerConfig, Own)> {
+) -> anyhow::Result<(BrokerConfig, Startup)> {
     let folder = tls.as_ref().map(|own| own.folder().to_owned());
     let folder = folder.or_else(|| config.log_dirs.first().cloned()).unwrap_or_default();
     if !users.is_empty() {
@@ -257,12 +257,12 @@ fn prepare(
     }
     let listeners = config.tls.clone();
     if users.is_empty() {
-        return Ok((config, Own { tls, folder, listeners, ..Own::default() }));
+        return Ok((config, Startup { tls, folder, listeners, ..Startup::default() }));
     }
     let secret = tls.as_ref().map(BootstrapCertificates::secret).transpose()?;
     let users = BootstrapUsers::new(users, &folder, secret);
     let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
-    Ok((config, Own { tls, users: Some(users), folder, listeners, ..Own::default() }))
+    Ok((config, Startup { tls, users: Some(users), folder, listeners, ..Startup::default() }))
 }
 
 /// Creates log directories that only their owner can read, because the metadata log holds the users' credentials.
@@ -278,7 +278,7 @@ fn make_private<'a>(folders: impl Iterator<Item = &'a PathBuf>) {
 }
 
 /// Warns of each listener that is reachable from the network without TLS or authentication.
-fn warn_of_open_doors(config: &BrokerConfig) {
+fn warn_of_unprotected_listeners(config: &BrokerConfig) {
     let everything = "anyone who reaches it can read and change everything";
     for Listener { name, address, protocol, .. } in
         config.listeners.iter().filter(|it| !it.address.is_local())
@@ -304,7 +304,7 @@ fn warn_of_open_doors(config: &BrokerConfig) {
 
 async fn serve(
     config: BrokerConfig,
-    own: &mut Own,
+    own: &mut Startup,
     audit: Option<AuditLog>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -333,7 +333,7 @@ async fn serve(
             }
         },
     };
-    supervisor::tell(supervisor::STOPPING);
+    systemd::notify(systemd::STOPPING);
     if let Some(registry) = registry {
         registry.stop().await;
     }
@@ -349,7 +349,7 @@ async fn serve(
 /// Starts the registry, if there is one, and prints the ready lines.
 async fn announce(
     broker: &RunningNode,
-    own: &mut Own,
+    own: &mut Startup,
     registry: &mut Option<SupervisedRegistry>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
@@ -360,10 +360,10 @@ async fn announce(
         output.line(format_args!("ready registry={}", registry.url()))?;
     }
     if own.is_for_image {
-        environment::say_ready(broker.ready(), output)?;
+        environment::print_startup_lines(broker.ready(), output)?;
     }
     output.flush_all()?;
-    supervisor::tell(supervisor::READY);
+    systemd::notify(systemd::READY);
     Ok(())
 }
 
@@ -377,7 +377,7 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 }
 
 /// Starts the broker. The bootstrap users and topics exist when this returns.
-async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNode, LockHolder)> {
+async fn start(config: BrokerConfig, own: &mut Startup) -> anyhow::Result<(RunningNode, LockHolder)> {
     let awaits_schemas = own.registry.is_some();
     let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
     let (mut broker, holder) = LockHolder::take_over(options, own.timeout).await?;
@@ -391,14 +391,14 @@ async fn start(config: BrokerConfig, own: &mut Own) -> anyhow::Result<(RunningNo
 }
 
 /// Creates the bootstrap users and topics.
-async fn complete(broker: &mut RunningNode, own: &mut Own) -> anyhow::Result<()> {
+async fn complete(broker: &mut RunningNode, own: &mut Startup) -> anyhow::Result<()> {
     if let Some(users) = &mut own.users {
         users.add_to(broker).await?;
     }
     Ok(broker.create_topics(std::mem::take(&mut own.topics)).await?)
 }
 
-impl Own {
+impl Startup {
     /// Writes the client properties files, and prints how to use them.
     fn write_client_files(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
         let Some(endpoints) = ClientEndpoints::of(broker, self.tls.is_some(), self.users.is_some()) else {

@@ -175,7 +175,7 @@ impl Connection {
     }
 
     /// Reauthenticates before `lifetime` ends, until the connection is dropped. Requests wait meanwhile.
-    pub(super) fn stay_logged_in(&self, login: Arc<Login>, lifetime: Option<Duration>) {
+    pub(super) fn schedule_reauthentication(&self, login: Arc<Login>, lifetime: Option<Duration>) {
         let Some(mut lifetime) = lifetime else { return };
         let (weak, clock) = (self.downgrade(), Arc::clone(&self.options().clock));
         self.keep_by(async move {
@@ -188,7 +188,7 @@ impl Connection {
                 match connection.log_in(&login).await {
                     Ok(Some(next)) => lifetime = next,
                     Ok(None) => return connection.hold(false),
-                    Err(error) => return connection.give_up(&error),
+                    Err(error) => return connection.fail_all(&error),
                 }
                 connection.hold(false);
             }

@@ -60,7 +60,7 @@ impl fmt::Display for Target<'_> {
 }
 
 /// One resolved address; a host name may have several.
-pub(super) enum Way {
+pub(super) enum Endpoint {
     Unix(PathBuf),
     Tcp(SocketAddr),
     /// With the name that the certificate must have.
@@ -68,20 +68,20 @@ pub(super) enum Way {
 }
 
 /// The resolved addresses, in the order in which to try them.
-pub(super) async fn ways(address: &Address, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Way>> {
+pub(super) async fn endpoints(address: &Address, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Endpoint>> {
     Ok(match address {
-        Address::Unix(path) => vec![Way::Unix(path.clone())],
+        Address::Unix(path) => vec![Endpoint::Unix(path.clone())],
         Address::Tcp { host, port } => {
-            let way = |address| match tls {
-                None => Way::Tcp(address),
-                Some(tls) => Way::Tls(address, host.clone(), Arc::clone(tls)),
+            let endpoint = |address| match tls {
+                None => Endpoint::Tcp(address),
+                Some(tls) => Endpoint::Tls(address, host.clone(), Arc::clone(tls)),
             };
-            tokio::net::lookup_host((host.as_str(), *port)).await?.map(way).collect()
+            tokio::net::lookup_host((host.as_str(), *port)).await?.map(endpoint).collect()
         }
     })
 }
 
-impl Way {
+impl Endpoint {
     pub(super) async fn connect(self) -> io::Result<(ReadHalf, WriteHalf)> {
         match self {
             Self::Unix(path) => Ok(split_unix(UnixStream::connect(path).await?)),
@@ -109,8 +109,8 @@ async fn connect_tcp(address: SocketAddr) -> io::Result<TcpStream> {
 /// address.
 pub async fn knock(address: &Address) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::NotFound.into());
-    for way in ways(address, None).await? {
-        outcome = way.connect().await.map(drop);
+    for endpoint in endpoints(address, None).await? {
+        outcome = endpoint.connect().await.map(drop);
         if outcome.is_ok() {
             break;
         }

@@ -53,12 +53,12 @@ impl ApiVersions {
         common.ok_or_else(|| ConnectionError::UnsupportedVersion {
             peer: Arc::clone(peer),
             api: key,
-            theirs: theirs.map_or_else(|| "has none".to_owned(), |range| in_words(&range)),
-            ours: in_words(&ours),
+            theirs: theirs.map_or_else(|| "has none".to_owned(), |range| describe_range(&range)),
+            ours: describe_range(&ours),
         })
     }
 }
 
-fn in_words(range: &RangeInclusive<i16>) -> String {
+fn describe_range(range: &RangeInclusive<i16>) -> String {
     format!("has versions {} to {}", range.start(), range.end())
 }

@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
 
-use super::explained::explain_to_client;
+use super::handshake_error::explain_to_client;
 use super::server::key_error;
 use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
@@ -52,7 +52,7 @@ impl TlsClient {
     /// Performs the handshake. An error names the setting that may be wrong.
     pub async fn connect(&self, host: &str, tcp: TcpStream) -> io::Result<TlsStream> {
         let mut stream = TlsStream::new(tcp, self.session(host)?);
-        stream.shake_hands().await.map_err(|failure| match failure {
+        stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => error,
             Failure::Closed { .. } | Failure::NotTls(_) => refused(
                 "it closed the connection during the TLS handshake; its listener may use security.protocol=PLAINTEXT or \
@@ -105,7 +105,7 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
     let authorities = match &settings.trust_store {
         Some(store) => stores::authorities(store, read)?,
         None if settings.server_check == ServerVerification::Nothing => Vec::new(),
-        None => of_the_system()?,
+        None => system_authorities()?,
     };
     let trust = Trust::new(authorities, &provider);
     let verifier = ServerTrust { trust, check: settings.server_check };
@@ -120,7 +120,7 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
 }
 
 /// The authorities in the system's truststore.
-fn of_the_system() -> Result<Vec<CertificateDer<'static>>, TlsError> {
+fn system_authorities() -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found = rustls_native_certs::load_native_certs().certs;
     if found.is_empty() {
         let place = "this machine".to_owned();

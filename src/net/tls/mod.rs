@@ -5,7 +5,7 @@
 
 mod authority;
 mod client;
-mod explained;
+mod handshake_error;
 mod pem;
 mod server;
 mod stores;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 pub use authority::Authority;
 pub use client::{BlockingTlsStream, TlsClient};
-pub use explained::HandshakeError;
+pub use handshake_error::HandshakeError;
 use klamm_config::{TlsSettings, TlsVersion};
 use klamm_security::mapping::InvalidRules;
 use rustls::SupportedProtocolVersion;

@@ -11,7 +11,7 @@ use rustls::{InconsistentKeys, ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use super::explained::HandshakeError;
+use super::handshake_error::HandshakeError;
 use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
 use super::trust::{ClientTrust, Trust, holder};
@@ -88,7 +88,7 @@ impl TlsServer {
         let config = Arc::clone(&self.current.load().config);
         let session = ServerConnection::new(config).map_err(HandshakeError::Tls)?;
         let mut stream = TlsStream::new(tcp, session);
-        stream.shake_hands().await.map_err(|failure| match failure {
+        stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => HandshakeError::Io(error),
             Failure::Closed { has_begun: false } => HandshakeError::Nothing,
             Failure::Closed { has_begun: true } => HandshakeError::Half,

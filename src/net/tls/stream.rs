@@ -15,7 +15,7 @@ use rustls::{Connection, Error};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::explained::explain_to_client;
+use super::handshake_error::explain_to_client;
 
 /// How much is read from the socket at a time: four records of TLS.
 const READ_BYTES: usize = 64 << 10;
@@ -78,7 +78,7 @@ impl TlsStream {
         &self.session
     }
 
-    pub(super) async fn shake_hands(&mut self) -> Result<(), Failure> {
+    pub(super) async fn handshake(&mut self) -> Result<(), Failure> {
         let mut has_begun = false;
         std::future::poll_fn(|context| self.poll_handshake(context, &mut has_begun)).await
     }
@@ -143,7 +143,7 @@ impl TlsStream {
             if !self.is_ended {
                 self.decrypt().map_err(|error| self.broken(&error))?;
             }
-            self.is_ended |= self.has_said_goodbye();
+            self.is_ended |= self.has_received_close_notify();
             // Responses to the peer, such as key updates, need not be waited for.
             self.try_flush()?;
         }
@@ -166,7 +166,7 @@ impl TlsStream {
     }
 
     /// Whether the peer has sent close_notify, and all earlier data was read.
-    fn has_said_goodbye(&mut self) -> bool {
+    fn has_received_close_notify(&mut self) -> bool {
         matches!(self.session.reader().fill_buf(), Ok([]))
     }
 

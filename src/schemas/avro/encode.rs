@@ -33,18 +33,18 @@ pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable>
         beyond_limit: None,
         choices: HashMap::new(),
     };
-    writer.value(&document.root, value, &Place::Root)?;
+    writer.value(&document.root, value, &ValuePath::Root)?;
     Ok(writer.bytes)
 }
 
 /// The path to the value being written.
-enum Place<'a> {
+enum ValuePath<'a> {
     Root,
-    Field(&'a Place<'a>, &'a str),
-    Item(&'a Place<'a>, usize),
+    Field(&'a ValuePath<'a>, &'a str),
+    Item(&'a ValuePath<'a>, usize),
 }
 
-impl std::fmt::Display for Place<'_> {
+impl std::fmt::Display for ValuePath<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Root => Ok(()),
@@ -86,8 +86,8 @@ impl Writer<'_> {
         self.bytes.extend_from_slice(bytes);
     }
 
-    fn value(&mut self, schema: &Schema, value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
-        if let Some(why) = self.passed_limit(1 + value.as_str().map_or(0, str::len) / ITEMS_PER_STEP) {
+    fn value(&mut self, schema: &Schema, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+        if let Some(why) = self.exceeded_limit(1 + value.as_str().map_or(0, str::len) / ITEMS_PER_STEP) {
             let place = crate::beginning(&place.to_string(), 100);
             return Err(self.beyond_limit.insert(Unwritable::new(place, why)).clone());
         }
@@ -98,7 +98,7 @@ impl Writer<'_> {
     }
 
     /// Spends `steps`, and returns the limit that is exceeded, if any.
-    fn passed_limit(&mut self, steps: usize) -> Option<String> {
+    fn exceeded_limit(&mut self, steps: usize) -> Option<String> {
         if !self.budget.spend(steps)
             && let Some(whole) = self.uncounted.take()
         {
@@ -119,7 +119,7 @@ impl Writer<'_> {
         }
     }
 
-    fn shape(&mut self, schema: &Schema, value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
+    fn shape(&mut self, schema: &Schema, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
         let wrong = || {
             let expected = self.document.type_name(schema);
             Unwritable::new(
@@ -159,7 +159,7 @@ impl Writer<'_> {
                 if !values.is_empty() {
                     self.long(i64::try_from(values.len()).unwrap_or(i64::MAX));
                     for (index, value) in values.iter().enumerate() {
-                        self.value(items, value, &Place::Item(place, index))?;
+                        self.value(items, value, &ValuePath::Item(place, index))?;
                     }
                 }
                 self.bytes.push(0);
@@ -169,7 +169,7 @@ impl Writer<'_> {
                     self.long(i64::try_from(values.len()).unwrap_or(i64::MAX));
                     for (key, value) in values {
                         self.counted(key.as_bytes());
-                        self.value(items, value, &Place::Field(place, key))?;
+                        self.value(items, value, &ValuePath::Field(place, key))?;
                     }
                 }
                 self.bytes.push(0);
@@ -181,7 +181,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn union(&mut self, branches: &[Schema], value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
+    fn union(&mut self, branches: &[Schema], value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
         let attempts = self.attempts(branches, value);
         let key = (branches.as_ptr(), std::ptr::from_ref(value));
         let is_kept = attempts.len() > 1 && value.is_object();
@@ -253,7 +253,7 @@ impl Writer<'_> {
         }
     }
 
-    fn named(&mut self, at: usize, value: &Value, place: &Place<'_>) -> Result<(), Unwritable> {
+    fn named(&mut self, at: usize, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
         let document = self.document;
         let named = &document.types[at];
         let wrong = |expected: String| {
@@ -288,11 +288,11 @@ impl Writer<'_> {
         &mut self,
         fields: &[Field],
         values: &Map<String, Value>,
-        place: &Place<'_>,
+        place: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
         let mut given = 0;
         for field in fields {
-            let here = Place::Field(place, &field.name);
+            let here = ValuePath::Field(place, &field.name);
             self.budget.spend(field.name.len() / ITEMS_PER_STEP / ITEMS_PER_STEP);
             match (values.get(&field.name), &field.default) {
                 (Some(value), _) => {
@@ -319,7 +319,7 @@ impl Writer<'_> {
         let known: HashSet<_> = fields.iter().map(|field| &field.name).collect();
         match values.keys().find(|name| !known.contains(name)) {
             Some(name) => {
-                let here = Place::Field(place, name).to_string();
+                let here = ValuePath::Field(place, name).to_string();
                 Err(Unwritable::new(here, "the schema has no such field".to_owned()))
             }
             None => Ok(()),

@@ -8,7 +8,7 @@ use fancy_regex::{Regex, RegexBuilder};
 use serde_json::Value;
 
 use super::compatibility::Change;
-use super::load::{Array, Beyond, Criterion, Model, Node, Number, Object, Text};
+use super::load::{Additional, Array, Criterion, Model, Node, Number, Object, Text};
 use crate::budget::Budget;
 
 /// The maximum number of changes to report per subschema.
@@ -108,7 +108,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// The exceeded limit that made subschemas count as different.
-    pub(super) fn passed_limit(&self) -> Option<String> {
+    pub(super) fn exceeded_limit(&self) -> Option<String> {
         if self.is_endless() {
             return Some(format!("{STEPS_MAX} pairs of parts and {WORK_MAX} names and values"));
         }
@@ -131,7 +131,7 @@ impl<'a> Comparison<'a> {
             }
         }
         match object.beyond {
-            Beyond::Fitting(at) => Some(at),
+            Additional::Fitting(at) => Some(at),
             _ => None,
         }
     }
@@ -335,20 +335,20 @@ impl<'a> Comparison<'a> {
                         "ITEM_REMOVED_FROM_CLOSED_CONTENT_MODEL",
                     );
                     match other.beyond {
-                        Beyond::Allowed => {}
-                        Beyond::Fitting(update) => {
+                        Additional::Allowed => {}
+                        Additional::Fitting(update) => {
                             self.covered((*original, update), &path, kinds.0, changes);
                         }
-                        Beyond::Forbidden => changes.add(&path, kinds.1),
+                        Additional::Forbidden => changes.add(&path, kinds.1),
                     }
                 }
                 (None, Some(update)) => match one.beyond {
-                    Beyond::Allowed => changes.add(&path, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL"),
-                    Beyond::Fitting(original) => {
+                    Additional::Allowed => changes.add(&path, "ITEM_ADDED_TO_OPEN_CONTENT_MODEL"),
+                    Additional::Fitting(original) => {
                         let kind = "ITEM_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL";
                         self.covered((original, *update), &path, kind, changes);
                     }
-                    Beyond::Forbidden => {}
+                    Additional::Forbidden => {}
                 },
                 (None, None) => {}
             }
@@ -375,18 +375,20 @@ impl<'a> Comparison<'a> {
     /// Compares the rules for additional properties or items.
     fn beyond(
         &mut self,
-        pair: (Beyond, Beyond),
+        pair: (Additional, Additional),
         path: &str,
         kinds: &[&'static str; 2],
         changes: &mut Changes,
     ) {
         match pair {
-            (Beyond::Allowed | Beyond::Fitting(_), Beyond::Forbidden) => changes.add(path, kinds[0]),
-            (Beyond::Allowed, Beyond::Fitting(_)) => changes.add(path, kinds[1]),
-            (Beyond::Fitting(one), Beyond::Fitting(other)) => {
+            (Additional::Allowed | Additional::Fitting(_), Additional::Forbidden) => {
+                changes.add(path, kinds[0])
+            }
+            (Additional::Allowed, Additional::Fitting(_)) => changes.add(path, kinds[1]),
+            (Additional::Fitting(one), Additional::Fitting(other)) => {
                 changes.add_below(path, &self.of(Some(one), Some(other)));
             }
-            (Beyond::Forbidden, _) | (_, Beyond::Allowed) => {}
+            (Additional::Forbidden, _) | (_, Additional::Allowed) => {}
         }
     }
 }
@@ -467,7 +469,7 @@ fn values(one: &[Value], other: &[Value], changes: &mut Changes) {
 }
 
 fn is_open(object: &Object) -> bool {
-    object.patterns.is_empty() && object.beyond == Beyond::Allowed
+    object.patterns.is_empty() && object.beyond == Additional::Allowed
 }
 
 /// Roughly how many names and values a comparison of two subschemas examines, without nested ones.

@@ -31,7 +31,7 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
     };
     let mut comparison = Comparison::new(&original, &update);
     let changes = comparison.of(Some(original.root), Some(update.root));
-    match comparison.passed_limit().filter(|_| comparison.is_endless() || !changes.is_empty()) {
+    match comparison.exceeded_limit().filter(|_| comparison.is_endless() || !changes.is_empty()) {
         Some(limit) => {
             let what = format!("The schemas cannot be compared within the limit of {limit}");
             vec![Difference::new("COMBINED_TYPE_CHANGED", what)]

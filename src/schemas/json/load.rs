@@ -71,7 +71,7 @@ pub struct Number {
 
 /// The rule for additional properties or items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Beyond {
+pub enum Additional {
     #[default]
     Allowed,
     Forbidden,
@@ -85,8 +85,8 @@ pub struct Object {
     pub with_default: BTreeSet<String>,
     pub required: BTreeSet<String>,
     pub patterns: Vec<(String, usize)>,
-    pub beyond: Beyond,
-    pub unevaluated: Beyond,
+    pub beyond: Additional,
+    pub unevaluated: Additional,
     pub count_max: Option<f64>,
     pub count_min: Option<f64>,
     /// `dependentRequired`
@@ -98,8 +98,8 @@ pub struct Object {
 pub struct Array {
     pub every: Option<usize>,
     pub first: Vec<usize>,
-    pub beyond: Beyond,
-    pub unevaluated: Beyond,
+    pub beyond: Additional,
+    pub unevaluated: Additional,
     pub count_max: Option<f64>,
     pub count_min: Option<f64>,
     pub contains_max: Option<f64>,
@@ -108,14 +108,14 @@ pub struct Array {
 }
 
 /// The target of a reference: a document (0 is the schema itself) and a JSON pointer.
-type Place = (usize, String);
+type SchemaLocation = (usize, String);
 
 struct Loader<'a> {
     documents: Vec<(&'a str, &'a Value)>,
     nodes: Vec<Node>,
     depth: usize,
     /// The targets that have been loaded.
-    known: HashMap<Place, usize>,
+    known: HashMap<SchemaLocation, usize>,
     /// Built when a reference first needs it.
     names: Option<Names<'a>>,
     path_bytes: Budget,
@@ -127,7 +127,7 @@ struct Names<'a> {
     /// Documents, by the names of references and by their `$id`.
     documents: HashMap<&'a str, usize>,
     /// Any part, by its `$id`.
-    ids: HashMap<&'a str, Place>,
+    ids: HashMap<&'a str, SchemaLocation>,
     /// Paths, by the document and an anchor in it.
     anchors: HashMap<(usize, &'a str), String>,
 }
@@ -336,11 +336,11 @@ impl Loader<'_> {
         key: &str,
         document: usize,
         path: &str,
-    ) -> Result<Beyond, Invalid> {
+    ) -> Result<Additional, Invalid> {
         Ok(match object.get(key) {
-            None | Some(Value::Bool(true)) => Beyond::Allowed,
-            Some(Value::Bool(false)) => Beyond::Forbidden,
-            Some(value) => Beyond::Fitting(self.add(value, document, &format!("{path}/{key}"))?),
+            None | Some(Value::Bool(true)) => Additional::Allowed,
+            Some(Value::Bool(false)) => Additional::Forbidden,
+            Some(value) => Additional::Fitting(self.add(value, document, &format!("{path}/{key}"))?),
         })
     }
 
@@ -417,7 +417,12 @@ impl Loader<'_> {
         Ok(at)
     }
 
-    fn find(&mut self, address: &str, fragment: &str, document: usize) -> Result<Option<Place>, Invalid> {
+    fn find(
+        &mut self,
+        address: &str,
+        fragment: &str,
+        document: usize,
+    ) -> Result<Option<SchemaLocation>, Invalid> {
         let is_pointer = fragment.is_empty() || fragment.starts_with('/');
         if address.is_empty() && is_pointer {
             return Ok(Some((document, crate::percent::decode_lossy(fragment))));
@@ -489,7 +494,7 @@ impl<'a> Names<'a> {
     }
 
     /// Resolves `address` in a document whose `$id` is `base`, to a document or to a subschema with its own `$id`.
-    fn place(&self, address: &str, base: &str) -> Option<Place> {
+    fn place(&self, address: &str, base: &str) -> Option<SchemaLocation> {
         let joined = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/{address}"));
         let forms = || std::iter::once(address).chain(joined.as_deref());
         let document = forms().filter_map(|name| self.documents.get(name)).min();

@@ -101,7 +101,7 @@ impl State {
     }
 
     fn artifact<'a>(&self, group: &'a str, id: &'a str, request: &Request<'_>) -> Artifact<'a> {
-        Artifact { group, id, subject: self.meant(&subject_name(group, id), request) }
+        Artifact { group, id, subject: self.resolve_subject(&subject_name(group, id), request) }
     }
 
     /// `POST /groups/GROUP/artifacts`. A schema that the artifact already has creates no new version.

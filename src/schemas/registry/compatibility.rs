@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::register::Asked;
+use super::register::SubmittedSchema;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{State, Version};
@@ -15,7 +15,7 @@ const FORWARD: Sides = Sides { reader: "old", writer: "new" };
 
 impl State {
     /// The incompatibilities of `new` with `earlier`, which lists the newest version first.
-    pub(super) fn objections(
+    pub(super) fn incompatibilities(
         &self,
         subject: &Subject,
         (new, metadata): (&Parsed, Option<&Value>),
@@ -82,13 +82,14 @@ impl State {
                 })?]
             }
         };
-        let asked = Asked::read(request)?;
+        let asked = SubmittedSchema::read(request)?;
         let is_normal = request.is_set("normalize") || settings.is_normalizing();
         let (stored, parsed) = self.canonical(&subject, asked, is_normal, true)?;
-        let objections = self.objections(&subject, (&parsed, stored.metadata.as_ref()), &earlier, &settings);
-        let mut answer = json!({ "is_compatible": objections.is_empty() });
+        let incompatibilities =
+            self.incompatibilities(&subject, (&parsed, stored.metadata.as_ref()), &earlier, &settings);
+        let mut answer = json!({ "is_compatible": incompatibilities.is_empty() });
         if request.is_set("verbose") {
-            answer["messages"] = json!(objections);
+            answer["messages"] = json!(incompatibilities);
         }
         Ok(answer.into())
     }

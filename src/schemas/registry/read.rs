@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::names::has_prefix;
 use super::requests::Request;
-use super::state::{Known, State, Stored, Version};
+use super::state::{IdEntry, State, Stored, Version};
 use super::{Refusal, Subject, contracts};
 use crate::prefix::{guid_of_text, guid_text};
 
@@ -169,12 +169,12 @@ impl State {
     }
 
     /// Finds a schema in the context of the `subject` parameter; without one, in the default context first.
-    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &Known), Refusal> {
+    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &IdEntry), Refusal> {
         let missing = || Refusal::new(40403, format!("Schema {id} not found"));
         let number: i32 = id.parse().map_err(|_| Refusal::new(404, "HTTP 404 Not Found"))?;
-        let subject = self.meant(&request.parameter("subject").unwrap_or_default(), request);
+        let subject = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
         let of = |context: &str| self.ids.get(context).and_then(|ids| ids.by_id.get(&number));
-        let has_subject = |known: &&Known| {
+        let has_subject = |known: &&IdEntry| {
             known.versions.iter().any(|(name, _)| Subject::new(name).short() == subject.short())
         };
         let elsewhere = || {

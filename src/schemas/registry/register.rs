@@ -5,21 +5,21 @@ use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
 use super::settings::Settings;
-use super::state::{Kept, Reference, State, Stored, Version};
+use super::state::{Reference, SchemaEntry, State, Stored, Version};
 use super::{Key, Record, Refusal, Subject};
 use crate::Kind;
 use crate::parsed::Parsed;
 use crate::prefix::guid_text;
 
 /// A schema as a client sends it.
-pub(super) struct Asked {
+pub(super) struct SubmittedSchema {
     schema: Stored,
     /// Set when a schema is imported from another registry.
     id: Option<i32>,
     version: Option<i32>,
 }
 
-impl Asked {
+impl SubmittedSchema {
     pub(super) fn read(request: &Request<'_>) -> Result<Self, Refusal> {
         let body = request.object()?;
         let text = |key: &str| body.get(key).and_then(Value::as_str);
@@ -66,7 +66,7 @@ impl State {
     pub(super) fn canonical(
         &self,
         subject: &Subject,
-        asked: Asked,
+        asked: SubmittedSchema,
         is_normal: bool,
         is_new: bool,
     ) -> Result<(Stored, Parsed), Refusal> {
@@ -99,7 +99,7 @@ impl State {
     }
 
     /// The GUID that a schema would have, had this registry written it.
-    fn canonical_guid(&self, subject: &Subject, schema: &Kept) -> Option<Uuid> {
+    fn canonical_guid(&self, subject: &Subject, schema: &SchemaEntry) -> Option<Uuid> {
         *schema.canonical_guid.get_or_init(|| {
             let text = self.parse(subject.context(), schema, false).ok()?.canonical();
             Some(Stored { text, ..Stored::clone(schema) }.guid())
@@ -117,7 +117,7 @@ impl State {
         if self.versions(&subject, with_deleted).next().is_none() {
             return Err(Refusal::no_subject(subject.full()));
         }
-        let asked = Asked::read(request)?;
+        let asked = SubmittedSchema::read(request)?;
         let (schema, _) = self.canonical(&subject, asked, self.is_normal(&subject, request), false)?;
         let id = self.known_id(&subject, &schema).ok_or_else(Refusal::no_schema)?;
         let found = self.versions(&subject, with_deleted).rev().find(|(_, version)| version.id == id);
@@ -128,7 +128,7 @@ impl State {
     /// `POST /subjects/SUBJECT/versions`.
     pub(super) fn register(&self, subject: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
         let subject = Subject::valid(subject)?;
-        let mut asked = Asked::read(request)?;
+        let mut asked = SubmittedSchema::read(request)?;
         let mode = self.mode_of(&subject);
         let name = subject.full();
         let refused = |what: &str| Refusal::not_permitted(format!("Subject {name} is {what} mode"));
@@ -151,14 +151,14 @@ impl State {
             return Ok(answer(*number, version.id, version.schema.guid).into());
         }
         if !mode.is_import() {
-            let objections =
-                self.objections(&subject, (&parsed, schema.metadata.as_ref()), &earlier, &settings);
-            if !objections.is_empty() {
+            let incompatibilities =
+                self.incompatibilities(&subject, (&parsed, schema.metadata.as_ref()), &earlier, &settings);
+            if !incompatibilities.is_empty() {
                 return Err(Refusal::new(
                     409,
                     format!(
                         "Schema being registered is incompatible with an earlier schema for subject \"{name}\", details: [{}]",
-                        objections.join(", ")
+                        incompatibilities.join(", ")
                     ),
                 ));
             }

@@ -9,11 +9,11 @@ use super::{Key, Record, Refusal, Subject};
 impl State {
     /// The ids of schemas that refer to a version and are not deleted.
     pub(super) fn referring(&self, subject: &str, version: i32) -> Vec<i32> {
-        let refers = |context: &str, known: &super::state::Known| {
+        let refers = |context: &str, known: &super::state::IdEntry| {
             let mut references = known.schema.references.iter();
             references.any(|it| it.version == version && self.referred(context, it).full() == subject)
         };
-        let is_alive = |known: &super::state::Known| {
+        let is_alive = |known: &super::state::IdEntry| {
             known.versions.iter().any(|(subject, number)| {
                 let versions = self.subjects.get(subject);
                 versions.and_then(|versions| versions.get(number)).is_some_and(|version| !version.is_deleted)

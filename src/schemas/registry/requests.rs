@@ -165,7 +165,7 @@ impl State {
     }
 
     /// Resolves `name` in the request's context, and follows an alias.
-    pub(super) fn meant(&self, name: &str, request: &Request<'_>) -> Subject {
+    pub(super) fn resolve_subject(&self, name: &str, request: &Request<'_>) -> Subject {
         let subject = request.subject(name);
         self.alias_of(&subject).unwrap_or(subject)
     }
@@ -174,8 +174,8 @@ impl State {
     fn path(&self, request: &Request<'_>) -> Result<Vec<String>, Refusal> {
         let mut steps = request.steps()?;
         let (at, subject) = match steps.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["subjects", name, ..] => (1, self.meant(name, request)),
-            ["compatibility", "subjects", name, ..] => (2, self.meant(name, request)),
+            ["subjects", name, ..] => (1, self.resolve_subject(name, request)),
+            ["compatibility", "subjects", name, ..] => (2, self.resolve_subject(name, request)),
             // An alias has its own configuration, which names its target.
             ["config" | "mode", name] => (1, request.subject(name)),
             ["config" | "mode"] => (1, request.subject("")),

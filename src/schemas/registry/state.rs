@@ -84,7 +84,7 @@ impl Stored {
 
 /// A stored schema with its GUIDs.
 #[derive(Debug)]
-pub(super) struct Kept {
+pub(super) struct SchemaEntry {
     stored: Stored,
     /// The GUID that clients know. Confluent's registry hashes metadata differently from [`Stored::guid`].
     pub(super) guid: Uuid,
@@ -93,7 +93,7 @@ pub(super) struct Kept {
     pub(super) canonical_guid: OnceLock<Option<Uuid>>,
 }
 
-impl Deref for Kept {
+impl Deref for SchemaEntry {
     type Target = Stored;
 
     fn deref(&self) -> &Stored {
@@ -105,14 +105,14 @@ impl Deref for Kept {
 #[derive(Debug, Clone)]
 pub(super) struct Version {
     pub(super) id: i32,
-    pub(super) schema: Arc<Kept>,
+    pub(super) schema: Arc<SchemaEntry>,
     pub(super) is_deleted: bool,
 }
 
 /// The ids of one context.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ids {
-    pub(super) by_id: BTreeMap<i32, Known>,
+    pub(super) by_id: BTreeMap<i32, IdEntry>,
     pub(super) by_guid: HashMap<Uuid, i32>,
     /// The highest id ever assigned.
     pub(super) last: i32,
@@ -120,8 +120,8 @@ pub(super) struct Ids {
 
 /// A schema with the versions that have it, as subject and number.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
-    pub(super) schema: Arc<Kept>,
+pub(super) struct IdEntry {
+    pub(super) schema: Arc<SchemaEntry>,
     /// Sorted.
     pub(super) versions: Vec<(String, i32)>,
 }
@@ -195,8 +195,9 @@ impl State {
             ids.by_guid.entry(guid).or_insert(id);
         }
         let known = ids.by_id.entry(id).or_insert_with(|| {
-            let kept = Kept { stored, guid: given_guid.unwrap_or(own_guid), canonical_guid: OnceLock::new() };
-            Known { schema: Arc::new(kept), versions: Vec::with_capacity(1) }
+            let kept =
+                SchemaEntry { stored, guid: given_guid.unwrap_or(own_guid), canonical_guid: OnceLock::new() };
+            IdEntry { schema: Arc::new(kept), versions: Vec::with_capacity(1) }
         });
         let place = (subject.clone(), number);
         known.versions.insert(known.versions.partition_point(|other| *other < place), place);
@@ -262,7 +263,7 @@ impl State {
 
     /// Parses a schema of `context` with all its references.
     pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
-        let mut needed = Needed { state: self, found: Vec::new(), around: Vec::new() };
+        let mut needed = ReferenceCollector { state: self, found: Vec::new(), around: Vec::new() };
         needed.collect(context, &schema.references)?;
         let references: Vec<_> =
             needed.found.iter().map(|(name, schema)| Referenced { name, text: &schema.text }).collect();
@@ -270,7 +271,7 @@ impl State {
     }
 
     /// The schema with an id, in a context.
-    pub(super) fn schema(&self, context: &str, id: i32) -> Option<&Arc<Kept>> {
+    pub(super) fn schema(&self, context: &str, id: i32) -> Option<&Arc<SchemaEntry>> {
         self.ids.get(context)?.by_id.get(&id).map(|known| &known.schema)
     }
 
@@ -282,15 +283,15 @@ impl State {
 }
 
 /// Collects references in dependency order.
-struct Needed<'a> {
+struct ReferenceCollector<'a> {
     state: &'a State,
     /// Each under the name of its first use; all schemas use the same name for a file.
-    found: Vec<(String, Arc<Kept>)>,
+    found: Vec<(String, Arc<SchemaEntry>)>,
     /// The chain that is being followed.
-    around: Vec<Arc<Kept>>,
+    around: Vec<Arc<SchemaEntry>>,
 }
 
-impl Needed<'_> {
+impl ReferenceCollector<'_> {
     fn collect(&mut self, context: &str, references: &[Reference]) -> Result<(), Invalid> {
         for reference @ Reference { name, subject, version } in references {
             let referred = self.state.referred(context, reference);

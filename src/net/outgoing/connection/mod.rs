@@ -28,18 +28,18 @@ use super::address::Address;
 use super::error::ConnectionError;
 use super::frames::{FrameError, READ_STEP_BYTES, WRITE_SLICES_MAX, read_frame, write_all};
 use super::options::ConnectionOptions;
-use super::stream::{self, Dial, Dialed, ReadHalf, Target, Way, WriteHalf};
+use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
 
 /// After at most this time, the next address of a host is tried in parallel.
-const PATIENCE_MAX: Duration = Duration::from_secs(1);
+const FALLBACK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The first bytes of a TLS alert, which arrive in place of a frame size if the listener uses TLS.
 const TLS_ALERT: i32 = 0x1503;
 
 const SIZE_BYTES: usize = 4;
 
-type Answer = Result<Bytes, ConnectionError>;
+type ResponseFrame = Result<Bytes, ConnectionError>;
 
 /// A connection, its ApiVersions known. Cheap to clone; the socket closes when the last clone and the last
 /// unanswered [`Pending`] are gone.
@@ -85,7 +85,7 @@ struct Outgoing {
 
 struct Waiting {
     correlation_id: i32,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<ResponseFrame>,
 }
 
 impl Connection {
@@ -108,10 +108,10 @@ impl Connection {
                 Target::Dial(dial) => return Self::dial(peer, *dial, options).await,
             };
             let connecting = async {
-                let ways = stream::ways(address, options.tls.as_ref())
+                let endpoints = stream::endpoints(address, options.tls.as_ref())
                     .await
                     .map_err(|error| refused(&peer, error))?;
-                Self::connect_by_any(&peer, ways, options, deadline).await
+                Self::connect_by_any(&peer, endpoints, options, deadline).await
             };
             tokio::select! {
                 outcome = connecting => outcome,
@@ -158,24 +158,25 @@ impl Connection {
     /// while.
     async fn connect_by_any(
         peer: &Arc<str>,
-        ways: Vec<Way>,
+        endpoints: Vec<Endpoint>,
         options: &ConnectionOptions,
         deadline: Duration,
     ) -> Result<Self, ConnectionError> {
         let left = deadline.saturating_sub(options.clock.elapsed());
-        let patience = (left / u32::try_from(ways.len().max(1)).unwrap_or(u32::MAX)).min(PATIENCE_MAX);
-        let mut ways = ways.into_iter();
+        let patience =
+            (left / u32::try_from(endpoints.len().max(1)).unwrap_or(u32::MAX)).min(FALLBACK_DELAY_MAX);
+        let mut endpoints = endpoints.into_iter();
         let mut attempts = JoinSet::new();
         let mut failed = refused(peer, io::ErrorKind::AddrNotAvailable.into());
         loop {
-            let is_last = match ways.next() {
-                Some(way) => {
+            let is_last = match endpoints.next() {
+                Some(endpoint) => {
                     let (peer, options) = (Arc::clone(peer), options.clone());
                     attempts.spawn(async move {
-                        let halves = way.connect().await.map_err(|error| refused(&peer, error))?;
+                        let halves = endpoint.connect().await.map_err(|error| refused(&peer, error))?;
                         Self::open(peer, halves, options).await
                     });
-                    ways.len() == 0
+                    endpoints.len() == 0
                 }
                 None => true,
             };
@@ -222,7 +223,7 @@ impl Connection {
         let _ = connection.shared.versions.set(versions);
         if let Some(login) = connection.shared.options.login.clone() {
             let lifetime = connection.log_in(&login).await?;
-            connection.stay_logged_in(login, lifetime);
+            connection.schedule_reauthentication(login, lifetime);
         }
         Ok(connection)
     }
@@ -246,7 +247,7 @@ impl Connection {
             keeper: OnceLock::new(),
         });
         // The tasks hold the shared state weakly: what nobody waits for need not be read.
-        let reader = task::spawn(read_answers(Arc::downgrade(&shared), halves.0));
+        let reader = task::spawn(read_responses(Arc::downgrade(&shared), halves.0));
         let writer = task::spawn(write_requests(Arc::downgrade(&shared), halves.1, queued));
         let _ = shared.tasks.set([reader.abort_handle(), writer.abort_handle()]);
         Self { shared }
@@ -298,7 +299,7 @@ impl Connection {
     }
 
     /// Fails all in-flight requests with `error`.
-    pub(super) fn give_up(&self, error: &ConnectionError) {
+    pub(super) fn fail_all(&self, error: &ConnectionError) {
         self.shared.break_with(error);
     }
 
@@ -314,7 +315,12 @@ impl Connection {
     }
 
     /// Sends a request of any type and returns the frame of its response.
-    pub async fn call_any(&self, api: ApiKey, request: &(dyn AnyMessage + Sync), version: i16) -> Answer {
+    pub async fn call_any(
+        &self,
+        api: ApiKey,
+        request: &(dyn AnyMessage + Sync),
+        version: i16,
+    ) -> ResponseFrame {
         let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
         asked.frame().await
     }
@@ -335,10 +341,10 @@ impl Connection {
         request: &dyn AnyMessage,
         version: i16,
         timeout: Duration,
-    ) -> Result<Asked, ConnectionError> {
+    ) -> Result<InFlight, ConnectionError> {
         let (answer, receiver) = oneshot::channel();
         self.shared.queue_request(api, request, version, Some(answer), None)?;
-        Ok(Asked { shared: Arc::clone(&self.shared), receiver, api, version, timeout })
+        Ok(InFlight { shared: Arc::clone(&self.shared), receiver, api, version, timeout })
     }
 
     /// Queues a request that has no response: Produce with acks=0.
@@ -393,15 +399,15 @@ impl Connection {
 
 /// An in-flight request. Dropping it discards the response.
 pub struct Pending<R: Request> {
-    asked: Asked,
+    asked: InFlight,
     request: PhantomData<fn() -> R>,
 }
 
 /// The part of [`Pending`] that does not depend on the request type.
-struct Asked {
+struct InFlight {
     api: ApiKey,
     shared: Arc<Shared>,
-    receiver: oneshot::Receiver<Answer>,
+    receiver: oneshot::Receiver<ResponseFrame>,
     version: i16,
     timeout: Duration,
 }
@@ -421,8 +427,8 @@ impl<R: Request> Pending<R> {
     }
 }
 
-impl Asked {
-    fn frame(self) -> Boxed<'static, Answer> {
+impl InFlight {
+    fn frame(self) -> Boxed<'static, ResponseFrame> {
         Box::pin(async move {
             let clock = &self.shared.options.clock;
             tokio::select! {
@@ -469,7 +475,7 @@ impl Shared {
         api: ApiKey,
         request: &dyn AnyMessage,
         version: i16,
-        answer: Option<oneshot::Sender<Answer>>,
+        answer: Option<oneshot::Sender<ResponseFrame>>,
         written: Option<oneshot::Sender<()>>,
     ) -> Result<(), ConnectionError> {
         let mut queue = self.queue.lock();
@@ -574,7 +580,7 @@ fn decode<R: Request>(peer: &Arc<str>, frame: Bytes, version: i16) -> Result<R::
 }
 
 /// Reads frames until the socket or the last owner ends.
-async fn read_answers(shared: std::sync::Weak<Shared>, mut socket: ReadHalf) {
+async fn read_responses(shared: std::sync::Weak<Shared>, mut socket: ReadHalf) {
     let Some(limit) = shared.upgrade().map(|shared| shared.options.receive_bytes_max) else { return };
     let mut buffer = BytesMut::with_capacity(READ_STEP_BYTES);
     let mut last_bytes = 0;

@@ -66,14 +66,14 @@ async fn the_next_address_of_a_name_is_tried_where_one_refuses_or_is_silent() {
     let nobody = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
     let silent = mock_broker::listen_tcp(|_| MockResponse::Nothing).await;
     let well = mock_broker::listen_tcp(|asked| usual(&asked)).await;
-    let ways = vec![Way::Tcp(nobody), Way::Tcp(silent), Way::Tcp(well)];
+    let endpoints = vec![Endpoint::Tcp(nobody), Endpoint::Tcp(silent), Endpoint::Tcp(well)];
     let (peer, options): (Arc<str>, _) = ("name:9092".into(), ConnectionOptions::default());
     // A third of this each; nothing ends when it is up.
     let deadline = options.clock.elapsed() + Duration::from_millis(300);
-    let connect = |ways| Connection::connect_by_any(&peer, ways, &options, deadline);
-    let connection = connect(ways).await.unwrap();
+    let connect = |endpoints| Connection::connect_by_any(&peer, endpoints, &options, deadline);
+    let connection = connect(endpoints).await.unwrap();
     assert_eq!(connection.call(&MetadataRequest::default()).await.unwrap().controller_id, 7);
-    assert!(matches!(connect(vec![Way::Tcp(nobody)]).await, Err(ConnectionError::Connect { .. })));
+    assert!(matches!(connect(vec![Endpoint::Tcp(nobody)]).await, Err(ConnectionError::Connect { .. })));
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ pub(super) const READY: &str = "READY=1";
 pub(super) const STOPPING: &str = "STOPPING=1";
 
 /// A failure is only logged; it explains why systemd keeps waiting.
-pub(super) fn tell(state: &str) {
+pub(super) fn notify(state: &str) {
     let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, state) {
         tracing::warn!("cannot send {state} to NOTIFY_SOCKET={}: {error}", socket.display());
