@@ -1,9 +1,9 @@
-//! Who knows the schemas of records. The broker does not: what keeps them beside it does.
+//! The hook for schema validation of produced records. The node supplies the validator if it runs a schema registry.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// A key or a value of a record that is to be written.
+/// The key or value of a produced record.
 #[derive(Debug, Clone, Copy)]
 pub struct NamedSchema<'a> {
     pub topic: &'a str,
@@ -13,13 +13,12 @@ pub struct NamedSchema<'a> {
     pub header: Option<&'a [u8]>,
 }
 
-/// Whoever knows schemas.
 pub trait KnowSchemas: Send + Sync {
-    /// Why the topic cannot take it; nothing where it names one of the topic's schemas.
+    /// Why the record is invalid; `None` if it names a schema of the topic's subject.
     fn objection(&self, named: &NamedSchema<'_>) -> Option<String>;
 }
 
-/// Who judges a broker's records. A registry reads its schemas through the broker, and so comes after the first producers.
+/// The validator reads the schemas topic through the broker, so it is set only after producers can connect.
 #[derive(Default)]
 pub(crate) struct SchemaCheck {
     pub(crate) known: OnceLock<Arc<dyn KnowSchemas>>,
@@ -31,7 +30,7 @@ impl SchemaCheck {
         self.is_awaited.store(is_awaited, Ordering::Relaxed);
     }
 
-    /// Whether a registry is on its way.
+    /// Whether a validator will be set.
     pub(crate) fn is_awaited(&self) -> bool {
         self.is_awaited.load(Ordering::Relaxed)
     }
