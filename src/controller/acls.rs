@@ -17,7 +17,7 @@ use klamm_security::authorization::acl::{CLUSTER_NAME, PatternType, Permission};
 use klamm_security::authorization::{Acl, AclFilter, Operation, ResourceType, check_range};
 use klamm_types::Uuid;
 
-use super::decision::{Answer, Context, Decision, Refusal, check_text};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
 
 /// As many entries as one request may make or remove: their records stand in one batch.
 const ENTRIES_PER_REQUEST_MAX: usize = 10_000;
@@ -25,20 +25,20 @@ const ENTRIES_PER_REQUEST_MAX: usize = 10_000;
 /// From this level on the host of an entry may be a range of addresses.
 const LEVEL_RANGES: i16 = 32;
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> Rejection {
+    Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
 /// Whether entries can be changed at all, and by whoever asks.
-fn check_request(context: &Context<'_>, entries: usize) -> Result<(), Refusal> {
+fn check_request(context: &Context<'_>, entries: usize) -> Result<(), Rejection> {
     context.authorization.cluster(Operation::Alter)?;
     if context.config.authorizer.is_none() {
-        return Err(Refusal::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
+        return Err(Rejection::new(ErrorCode::SecurityDisabled, "No Authorizer is configured."));
     }
     check_count(entries)
 }
 
-fn check_count(entries: usize) -> Result<(), Refusal> {
+fn check_count(entries: usize) -> Result<(), Rejection> {
     if entries <= ENTRIES_PER_REQUEST_MAX {
         return Ok(());
     }
@@ -54,12 +54,12 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
     let mut made = HashSet::new();
     let results = request.creations.iter().map(|creation| {
         let outcome = match &refused {
-            Some(refusal) => Err(refusal.clone()),
+            Some(rejection) => Err(rejection.clone()),
             None => check_new(context, creation),
         };
         let acl = match outcome {
             Ok(acl) => acl,
-            Err(refusal) => return refused_creation(&refusal),
+            Err(rejection) => return rejected_creation(&rejection),
         };
         if !context.image().acls().index().contains(&acl) && made.insert(acl) {
             records.push(new_record(context, creation).into());
@@ -69,16 +69,16 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
     let results = results.collect();
     // The index is not to be made anew for each of them.
     let refused = context.apply(&records).err();
-    let mut answer = CreateAclsResponse { results, ..CreateAclsResponse::default() };
-    if let Some(refusal) = refused {
-        answer.refuse(&refusal);
+    let mut response = CreateAclsResponse { results, ..CreateAclsResponse::default() };
+    if let Some(rejection) = refused {
+        response.reject(&rejection);
         records.clear();
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 /// What Kafka's controller accepts.
-fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl<'a>, Refusal> {
+fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl<'a>, Rejection> {
     let unknown = |what: &str, id: i8| invalid(format!("Invalid {what} {id}"));
     let resource_type = ResourceType::from_id(creation.resource_type)
         .ok_or_else(|| unknown("resourceType", creation.resource_type))?;
@@ -107,7 +107,7 @@ fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl
     check_range(host).map_err(|error| invalid(error.to_string()))?;
     if host.contains('/') && context.image().feature(METADATA_VERSION) < LEVEL_RANGES {
         let message = "CIDR host patterns in ACLs require metadata.version 4.4 or higher.";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
     }
     for (what, text) in
         [("The resource name", resource_name), ("The principal", principal), ("The host", host)]
@@ -118,9 +118,9 @@ fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl
 }
 
 fn new_record(context: &mut Context<'_>, creation: &AclCreation) -> AccessControlEntryRecord {
-    let mut id = (context.draw_id)();
+    let mut id = (context.generate_id)();
     while context.image().acls().records().contains_key(&id) {
-        id = (context.draw_id)();
+        id = (context.generate_id)();
     }
     AccessControlEntryRecord {
         id,
@@ -135,8 +135,8 @@ fn new_record(context: &mut Context<'_>, creation: &AclCreation) -> AccessContro
     }
 }
 
-fn refused_creation(refusal: &Refusal) -> AclCreationResult {
-    let (error_code, error_message) = refusal.fields();
+fn rejected_creation(rejection: &Rejection) -> AclCreationResult {
+    let (error_code, error_message) = rejection.fields();
     AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
 }
 
@@ -151,7 +151,7 @@ pub(super) fn delete(context: &mut Context<'_>, request: &DeleteAclsRequest) -> 
                 let matching_acls = matching.iter().map(|(_, acl)| described(acl)).collect();
                 DeleteAclsFilterResult { matching_acls, ..DeleteAclsFilterResult::default() }
             }
-            Err(refusal) => refused_filter(&refusal),
+            Err(rejection) => rejected_filter(&rejection),
         });
         let results: Vec<DeleteAclsFilterResult> = results.collect();
         check_count(found.len()).map(|()| results)
@@ -161,16 +161,20 @@ pub(super) fn delete(context: &mut Context<'_>, request: &DeleteAclsRequest) -> 
     let outcome = outcome.and_then(|results| context.apply(&records).map(|()| results));
     let (records, filter_results) = match outcome {
         Ok(results) => (records, results),
-        Err(refusal) => (Vec::new(), vec![refused_filter(&refusal); request.filters.len()]),
+        Err(rejection) => (Vec::new(), vec![rejected_filter(&rejection); request.filters.len()]),
     };
-    Decision { records, answer: DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() } }
+    Decision { records, response: DeleteAclsResponse { filter_results, ..DeleteAclsResponse::default() } }
 }
 
-fn find<'a>(acls: &'a Acls, asked: &DeleteAclsFilter) -> Result<Vec<(Uuid, Acl<'a>)>, Refusal> {
+fn find<'a>(acls: &'a Acls, requested: &DeleteAclsFilter) -> Result<Vec<(Uuid, Acl<'a>)>, Rejection> {
     let filter = AclFilter::from_wire(
-        (asked.resource_type_filter, asked.resource_name_filter.as_deref(), asked.pattern_type_filter),
-        (asked.principal_filter.as_deref(), asked.host_filter.as_deref()),
-        (asked.operation, asked.permission_type),
+        (
+            requested.resource_type_filter,
+            requested.resource_name_filter.as_deref(),
+            requested.pattern_type_filter,
+        ),
+        (requested.principal_filter.as_deref(), requested.host_filter.as_deref()),
+        (requested.operation, requested.permission_type),
     );
     let filter = filter.map_err(|error| invalid(error.to_string()))?;
     Ok(acls.iter().filter(|(_, acl)| filter.matches(acl)).collect())
@@ -189,15 +193,15 @@ fn described(acl: &Acl<'_>) -> DeleteAclsMatchingAcl {
     }
 }
 
-fn refused_filter(refusal: &Refusal) -> DeleteAclsFilterResult {
-    let (error_code, error_message) = refusal.fields();
+fn rejected_filter(rejection: &Rejection) -> DeleteAclsFilterResult {
+    let (error_code, error_message) = rejection.fields();
     DeleteAclsFilterResult { error_code, error_message, ..DeleteAclsFilterResult::default() }
 }
 
-impl Answer for CreateAclsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for CreateAclsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
-            *result = refused_creation(refusal);
+            *result = rejected_creation(rejection);
         }
     }
 
@@ -206,10 +210,10 @@ impl Answer for CreateAclsResponse {
     }
 }
 
-impl Answer for DeleteAclsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for DeleteAclsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for result in self.filter_results.iter_mut().filter(|result| result.error_code == 0) {
-            *result = refused_filter(refusal);
+            *result = rejected_filter(rejection);
         }
     }
 

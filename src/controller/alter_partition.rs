@@ -8,10 +8,10 @@ use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration,
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData};
 use klamm_protocol::messages::alter_partition_response::{
-    AlterPartitionResponse, PartitionData as PartitionAnswer, TopicData as TopicAnswer,
+    AlterPartitionResponse, PartitionData as PartitionResponse, TopicData as TopicResponse,
 };
 
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::heartbeats::check_epoch;
 use super::partition_change::PartitionChange;
 
@@ -24,67 +24,67 @@ pub(super) fn alter_partition(
     context: &mut Context<'_>,
     request: &AlterPartitionRequest,
 ) -> Decision<AlterPartitionResponse> {
-    let mut answer = AlterPartitionResponse::default();
-    if let Err(refusal) = check_epoch(context, request.broker_id, request.broker_epoch) {
-        answer.refuse(&refusal);
-        return Decision { records: Vec::new(), answer };
+    let mut response = AlterPartitionResponse::default();
+    if let Err(rejection) = check_epoch(context, request.broker_id, request.broker_epoch) {
+        response.reject(&rejection);
+        return Decision { records: Vec::new(), response };
     }
     let mut records = Vec::new();
     for topic in &request.topics {
         let found = context.image().topic_by_id(topic.topic_id).cloned();
-        let mut topic_answer = TopicAnswer { topic_id: topic.topic_id, ..TopicAnswer::default() };
-        for asked in &topic.partitions {
+        let mut topic_response = TopicResponse { topic_id: topic.topic_id, ..TopicResponse::default() };
+        for requested in &topic.partitions {
             let outcome = match &found {
                 None => Err(ErrorCode::UnknownTopicId),
-                Some(topic) => alter_one(context, request.broker_id, topic, asked, &mut records),
+                Some(topic) => alter_one(context, request.broker_id, topic, requested, &mut records),
             };
-            topic_answer.partitions.push(answer_of(asked.partition_index, outcome));
+            topic_response.partitions.push(partition_response(requested.partition_index, outcome));
         }
-        answer.topics.push(topic_answer);
+        response.topics.push(topic_response);
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 /// The registration as it is then. A reassignment that is completed by the change may end the asker's leadership:
 /// then there is a record and an error.
 fn alter_one(
     context: &mut Context<'_>,
-    asker: i32,
+    sender: i32,
     topic: &Topic,
-    asked: &PartitionData,
+    requested: &PartitionData,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<PartitionRegistration, ErrorCode> {
-    let index = asked.partition_index;
+    let index = requested.partition_index;
     // A request may name a partition twice: what the first time has made of it counts.
     let unknown = ErrorCode::UnknownTopicOrPartition;
     let registered = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
-    let in_sync = in_sync(asked);
-    check(context, asker, registered, asked, &in_sync)?;
+    let in_sync = in_sync(requested);
+    check(context, sender, registered, requested, &in_sync)?;
     let mut change = PartitionChange::new(context.image(), context.config, topic, index, registered);
     change.isr = in_sync.iter().map(|replica| replica.broker_id).collect();
-    change.recovery = recovery_of(asked);
+    change.recovery = recovery_of(requested);
     if let Some(record) = change.build() {
-        context.apply(std::slice::from_ref(&record)).map_err(|refusal| refusal.code)?;
+        context.apply(std::slice::from_ref(&record)).map_err(|rejection| rejection.code)?;
         records.push(record);
     }
     let now = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
-    if now.leader == asker { Ok(now.clone()) } else { Err(ErrorCode::NewLeaderElected) }
+    if now.leader == sender { Ok(now.clone()) } else { Err(ErrorCode::NewLeaderElected) }
 }
 
-fn in_sync(asked: &PartitionData) -> Vec<BrokerState> {
-    if !asked.new_isr_with_epochs.is_empty() {
-        return asked.new_isr_with_epochs.clone();
+fn in_sync(requested: &PartitionData) -> Vec<BrokerState> {
+    if !requested.new_isr_with_epochs.is_empty() {
+        return requested.new_isr_with_epochs.clone();
     }
     let state = |broker_id: &i32| BrokerState {
         broker_id: *broker_id,
         broker_epoch: ANY_EPOCH,
         ..BrokerState::default()
     };
-    asked.new_isr.iter().map(state).collect()
+    requested.new_isr.iter().map(state).collect()
 }
 
-fn recovery_of(asked: &PartitionData) -> LeaderRecoveryState {
-    match asked.leader_recovery_state {
+fn recovery_of(requested: &PartitionData) -> LeaderRecoveryState {
+    match requested.leader_recovery_state {
         RECOVERING => LeaderRecoveryState::Recovering,
         _ => LeaderRecoveryState::Recovered,
     }
@@ -92,25 +92,27 @@ fn recovery_of(asked: &PartitionData) -> LeaderRecoveryState {
 
 fn check(
     context: &Context<'_>,
-    asker: i32,
+    sender: i32,
     registered: &PartitionRegistration,
-    asked: &PartitionData,
+    requested: &PartitionData,
     in_sync: &[BrokerState],
 ) -> Result<(), ErrorCode> {
     // Whoever knows of a later epoch has it from a later controller.
-    if asked.leader_epoch > registered.leader_epoch || asked.partition_epoch > registered.partition_epoch {
+    if requested.leader_epoch > registered.leader_epoch
+        || requested.partition_epoch > registered.partition_epoch
+    {
         return Err(ErrorCode::NotController);
     }
-    if asked.leader_epoch < registered.leader_epoch {
+    if requested.leader_epoch < registered.leader_epoch {
         return Err(ErrorCode::FencedLeaderEpoch);
     }
-    if asker != registered.leader {
+    if sender != registered.leader {
         return Err(ErrorCode::InvalidRequest);
     }
-    if asked.partition_epoch < registered.partition_epoch {
+    if requested.partition_epoch < registered.partition_epoch {
         return Err(ErrorCode::InvalidUpdateVersion);
     }
-    check_isr(registered, asked, in_sync)?;
+    check_isr(registered, requested, in_sync)?;
     match in_sync.iter().all(|replica| is_eligible(context, replica)) {
         true => Ok(()),
         false => Err(ErrorCode::IneligibleReplica),
@@ -119,7 +121,7 @@ fn check(
 
 fn check_isr(
     registered: &PartitionRegistration,
-    asked: &PartitionData,
+    requested: &PartitionData,
     in_sync: &[BrokerState],
 ) -> Result<(), ErrorCode> {
     let is_replica = |id: i32| registered.replicas.contains(&id);
@@ -127,7 +129,7 @@ fn check_isr(
     let is_set =
         in_sync.iter().enumerate().all(|(at, it)| is_replica(it.broker_id) && is_first(at, it.broker_id));
     let has_leader = in_sync.iter().any(|it| it.broker_id == registered.leader);
-    let recovers = recovery_of(asked) == LeaderRecoveryState::Recovering;
+    let recovers = recovery_of(requested) == LeaderRecoveryState::Recovering;
     let was_recovered = registered.leader_recovery_state == LeaderRecoveryState::Recovered;
     let is_legal = is_set && has_leader && !(recovers && (in_sync.len() > 1 || was_recovered));
     if is_legal { Ok(()) } else { Err(ErrorCode::InvalidRequest) }
@@ -135,13 +137,16 @@ fn check_isr(
 
 fn is_eligible(context: &Context<'_>, replica: &BrokerState) -> bool {
     let Some(broker) = context.image().broker(replica.broker_id) else { return false };
-    let is_this_life = replica.broker_epoch == ANY_EPOCH || replica.broker_epoch == broker.epoch;
-    !broker.fenced && !broker.in_controlled_shutdown && is_this_life
+    let is_current_epoch = replica.broker_epoch == ANY_EPOCH || replica.broker_epoch == broker.epoch;
+    !broker.fenced && !broker.in_controlled_shutdown && is_current_epoch
 }
 
-fn answer_of(partition_index: i32, outcome: Result<PartitionRegistration, ErrorCode>) -> PartitionAnswer {
+fn partition_response(
+    partition_index: i32,
+    outcome: Result<PartitionRegistration, ErrorCode>,
+) -> PartitionResponse {
     match outcome {
-        Ok(registered) => PartitionAnswer {
+        Ok(registered) => PartitionResponse {
             partition_index,
             leader_id: registered.leader,
             leader_epoch: registered.leader_epoch,
@@ -150,17 +155,17 @@ fn answer_of(partition_index: i32, outcome: Result<PartitionRegistration, ErrorC
                 registered.leader_recovery_state == LeaderRecoveryState::Recovering,
             ),
             partition_epoch: registered.partition_epoch,
-            ..PartitionAnswer::default()
+            ..PartitionResponse::default()
         },
         Err(code) => {
-            PartitionAnswer { partition_index, error_code: code.code(), ..PartitionAnswer::default() }
+            PartitionResponse { partition_index, error_code: code.code(), ..PartitionResponse::default() }
         }
     }
 }
 
-impl Answer for AlterPartitionResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.error_code = refusal.code.code();
+impl DecisionResponse for AlterPartitionResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.error_code = rejection.code.code();
         self.topics.clear();
     }
 

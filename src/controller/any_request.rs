@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_protocol::{AnyMessage, ApiKey, DecodeError, Request};
 
-use super::decision::{Answer, Context, Decision, Refusal};
-use super::envelope::unseal;
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::envelope::decode_response;
 
-type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyAnswer> + Send + Sync;
+type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyResponse> + Send + Sync;
 
 pub(super) struct AnyRequest {
     pub(super) key: ApiKey,
@@ -17,11 +17,11 @@ pub(super) struct AnyRequest {
     /// Decides it on this node.
     pub(super) decide: Arc<Decide>,
     /// Reads the frame that another node has answered in this version.
-    pub(super) read: fn(Bytes, i16) -> Result<AnyAnswer, DecodeError>,
+    pub(super) read: fn(Bytes, i16) -> Result<AnyResponse, DecodeError>,
 }
 
 impl AnyRequest {
-    pub(super) fn new<R: Request<Response: Answer> + Send + Sync + 'static>(
+    pub(super) fn new<R: Request<Response: DecisionResponse> + Send + Sync + 'static>(
         request: R,
         decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Send + Sync + 'static,
     ) -> Self {
@@ -30,28 +30,28 @@ impl AnyRequest {
             key: R::KEY,
             message: Arc::<R>::clone(&request),
             decide: Arc::new(move |context| {
-                let Decision { records, answer } = decide(context, &request);
-                Decision { records, answer: AnyAnswer(Box::new(answer)) }
+                let Decision { records, response } = decide(context, &request);
+                Decision { records, response: AnyResponse(Box::new(response)) }
             }),
-            read: |frame, version| Ok(AnyAnswer(Box::new(unseal::<R>(frame, version)?))),
+            read: |frame, version| Ok(AnyResponse(Box::new(decode_response::<R>(frame, version)?))),
         }
     }
 }
 
 /// The answer to an [`AnyRequest`].
-pub(super) struct AnyAnswer(Box<dyn Answer>);
+pub(super) struct AnyResponse(Box<dyn DecisionResponse>);
 
-impl AnyAnswer {
+impl AnyResponse {
     /// In the type that belongs to its request.
-    pub(super) fn into_response<A: Answer>(self) -> A {
-        let answer: Box<dyn Any> = self.0;
-        *answer.downcast().unwrap_or_else(|_| unreachable!("a request has one response type"))
+    pub(super) fn into_response<A: DecisionResponse>(self) -> A {
+        let response: Box<dyn Any> = self.0;
+        *response.downcast().unwrap_or_else(|_| unreachable!("a request has one response type"))
     }
 }
 
-impl Answer for AnyAnswer {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.0.refuse(refusal);
+impl DecisionResponse for AnyResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.0.reject(rejection);
     }
 
     fn codes(&self) -> Vec<i16> {

@@ -142,7 +142,7 @@ fn change_fence(broker_id: i32, broker_epoch: i64, fenced: i8) -> MetadataRecord
 /// What the return of a lone broker does to the partitions it holds: those without a leader get it back, and
 /// after an unclean stop every one begins a new epoch, since records that nobody had synced may be gone. One whose
 /// directory is not there has no leader.
-pub(super) fn elect_after_return(
+pub(super) fn elect_after_restart(
     image: &Image,
     config: &BrokerConfig,
     node: &NodeIdentity,

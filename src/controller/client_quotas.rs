@@ -13,7 +13,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::quotas::Quota;
 
-use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
@@ -25,15 +25,15 @@ pub(super) fn alter(
     request: &AlterClientQuotasRequest,
 ) -> Decision<AlterClientQuotasResponse> {
     let mut records = Vec::new();
-    let mut answer = AlterClientQuotasResponse::default();
+    let mut response = AlterClientQuotasResponse::default();
     let allowed = context.authorization.cluster(Operation::AlterConfigs);
-    let refused = allowed.map_err(Refusal::from).and_then(|()| check_size(request)).err();
+    let refused = allowed.map_err(Rejection::from).and_then(|()| check_size(request)).err();
     let mut seen = BTreeSet::new();
     let twice: BTreeSet<_> =
         request.entries.iter().map(entity).filter(|it| !seen.insert(it.clone())).collect();
     for entry in &request.entries {
         let outcome = match &refused {
-            Some(refusal) => Err(refusal.clone()),
+            Some(rejection) => Err(rejection.clone()),
             None if twice.contains(&entity(entry)) => {
                 Err(invalid("The entity appears more than once in the request."))
             }
@@ -44,15 +44,15 @@ pub(super) fn alter(
                 records.append(&mut made);
                 (0, None)
             }
-            Err(refusal) => refusal.fields(),
+            Err(rejection) => rejection.fields(),
         };
-        answer.entries.push(answered(entry, error_code, error_message));
+        response.entries.push(response_entry(entry, error_code, error_message));
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> Rejection {
+    Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
 /// The entity as the image has it: sorted by type.
@@ -65,7 +65,7 @@ fn entity(entry: &EntryData) -> QuotaEntity {
 }
 
 /// Each record names its entity: a short request could make long ones.
-fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Refusal> {
+fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Rejection> {
     let size = |entry: &EntryData| {
         let names = entry.entity.iter().map(|part| part.entity_name.as_ref().map_or(0, |name| name.len()));
         entry.ops.len() * (names.sum::<usize>() + 64)
@@ -75,14 +75,14 @@ fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Refusal> {
         return Ok(());
     }
     let message = format!("The quotas total {bytes} bytes; the limit is {SETTINGS_BYTES_MAX} per request.");
-    Err(Refusal::new(ErrorCode::PolicyViolation, message))
+    Err(Rejection::new(ErrorCode::PolicyViolation, message))
 }
 
 fn alter_one(
     context: &mut Context<'_>,
     entry: &EntryData,
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, Rejection> {
     let entity = entity(entry);
     let is_address = check_entity(&entity)?;
     let current = context.image().client_quotas().get(&entity).cloned().unwrap_or_default();
@@ -108,7 +108,7 @@ fn alter_one(
 }
 
 /// Users, clients, or one user's client; or addresses. Whether it is an address.
-fn check_entity(entity: &QuotaEntity) -> Result<bool, Refusal> {
+fn check_entity(entity: &QuotaEntity) -> Result<bool, Rejection> {
     let types: Vec<&str> = entity.iter().map(|(kind, _)| kind.as_str()).collect();
     for (kind, name) in entity {
         if ![USER, CLIENT_ID, ADDRESS].contains(&kind.as_str()) {
@@ -134,7 +134,7 @@ fn check_entity(entity: &QuotaEntity) -> Result<bool, Refusal> {
     }
 }
 
-fn check_value(op: &OpData, is_address: bool) -> Result<(), Refusal> {
+fn check_value(op: &OpData, is_address: bool) -> Result<(), Rejection> {
     let (key, value) = (&op.key, op.value);
     let quota = Quota::from_name(key).filter(|quota| quota.is_per_ip() == is_address);
     let quota = quota.ok_or_else(|| invalid(format!("Invalid configuration key {key}")))?;
@@ -165,7 +165,7 @@ fn record(entity: &QuotaEntity, op: &OpData) -> MetadataRecord {
     .into()
 }
 
-fn answered(
+fn response_entry(
     entry: &EntryData,
     error_code: i16,
     error_message: Option<Str>,
@@ -183,10 +183,10 @@ fn answered(
     }
 }
 
-impl Answer for AlterClientQuotasResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for AlterClientQuotasResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for entry in self.entries.iter_mut().filter(|entry| entry.error_code == 0) {
-            (entry.error_code, entry.error_message) = refusal.fields();
+            (entry.error_code, entry.error_message) = rejection.fields();
         }
     }
 

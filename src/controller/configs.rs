@@ -16,11 +16,11 @@ use klamm_protocol::messages::incremental_alter_configs_response::{self, Increme
 use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation::AlterConfigs;
 
-use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// Settings that are never 0: nobody could connect to change them again.
-const LETS_CLIENTS_IN: &[&str] = &["max.connections", "max.connection.creation.rate"];
+const CONNECTION_LIMITS: &[&str] = &["max.connections", "max.connection.creation.rate"];
 /// The sizes of Kafka's pools that may change while it runs.
 const THREAD_POOLS: &[&str] = &[
     "background.threads",
@@ -50,19 +50,19 @@ struct Change<'a> {
 
 type Settings = BTreeMap<String, String>;
 
-fn invalid(message: impl Into<String>) -> Refusal {
-    Refusal::new(ErrorCode::InvalidRequest, message)
+fn invalid(message: impl Into<String>) -> Rejection {
+    Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
 /// One resource of either request.
-trait Asked {
+trait RequestResource {
     fn resource(&self) -> ConfigResource;
     fn values(&self) -> impl Iterator<Item = Option<&Str>>;
     /// What is asked of it, `current` being its settings so far.
-    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Refusal>;
+    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection>;
 }
 
-impl Asked for incremental_alter_configs_request::AlterConfigsResource {
+impl RequestResource for incremental_alter_configs_request::AlterConfigsResource {
     fn resource(&self) -> ConfigResource {
         resource(self.resource_type, &self.resource_name)
     }
@@ -71,7 +71,7 @@ impl Asked for incremental_alter_configs_request::AlterConfigsResource {
         self.configs.iter().map(|config| config.value.as_ref())
     }
 
-    fn changes<'a>(&'a self, _current: &'a Settings) -> Result<Vec<Change<'a>>, Refusal> {
+    fn changes<'a>(&'a self, _current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection> {
         let change = |config: &'a incremental_alter_configs_request::AlterableConfig| {
             let operation = operation(config.config_operation)?;
             Ok(Change { name: &config.name, operation, value: config.value.as_deref() })
@@ -80,7 +80,7 @@ impl Asked for incremental_alter_configs_request::AlterConfigsResource {
     }
 }
 
-impl Asked for alter_configs_request::AlterConfigsResource {
+impl RequestResource for alter_configs_request::AlterConfigsResource {
     fn resource(&self) -> ConfigResource {
         resource(self.resource_type, &self.resource_name)
     }
@@ -90,7 +90,7 @@ impl Asked for alter_configs_request::AlterConfigsResource {
     }
 
     /// What it does not name is removed.
-    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Refusal> {
+    fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection> {
         let named: BTreeSet<&str> = self.configs.iter().map(|config| config.name.as_str()).collect();
         let removed = current.keys().filter(|name| !named.contains(name.as_str()));
         let set = self.configs.iter().map(|config| Change {
@@ -105,19 +105,19 @@ impl Asked for alter_configs_request::AlterConfigsResource {
 }
 
 /// Decides on each resource of a request: the records, and error code and message of each.
-fn alter_each<A: Asked>(
+fn alter_each<A: RequestResource>(
     context: &mut Context<'_>,
-    asked: &[A],
+    requested: &[A],
     validate_only: bool,
 ) -> (Vec<MetadataRecord>, Vec<(i16, Option<Str>)>) {
     let mut records = Vec::new();
     let mut times: BTreeMap<ConfigResource, usize> = BTreeMap::new();
-    for resource in asked.iter().map(Asked::resource) {
+    for resource in requested.iter().map(RequestResource::resource) {
         *times.entry(resource).or_default() += 1;
     }
-    let too_large = check_size(asked.iter().flat_map(Asked::values)).err();
-    let outcomes = asked.iter().map(|asked| {
-        let resource = asked.resource();
+    let too_large = check_size(requested.iter().flat_map(RequestResource::values)).err();
+    let outcomes = requested.iter().map(|requested| {
+        let resource = requested.resource();
         let current = context.image().configs(&resource);
         // Which of them would count nobody could tell: none does.
         let is_named_once = times.get(&resource) == Some(&1);
@@ -128,7 +128,7 @@ fn alter_each<A: Asked>(
                 Ok(context.authorization.configs(AlterConfigs, resource.type_id, &resource.name)?)
             })
             .and_then(|()| too_large.clone().map_or(Ok(()), Err))
-            .and_then(|()| asked.changes(&current))
+            .and_then(|()| requested.changes(&current))
             .and_then(|changes| change(context, &resource, &changes, validate_only));
         take(outcome, &mut records)
     });
@@ -142,21 +142,22 @@ pub(super) fn alter_incrementally(
     request: &IncrementalAlterConfigsRequest,
 ) -> Decision<IncrementalAlterConfigsResponse> {
     let (records, outcomes) = alter_each(context, &request.resources, request.validate_only);
-    let response = |(asked, (error_code, error_message)): (
+    let response = |(requested, (error_code, error_message)): (
         &incremental_alter_configs_request::AlterConfigsResource,
         _,
     )| {
         incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code,
             error_message,
-            resource_type: asked.resource_type,
-            resource_name: asked.resource_name.clone(),
+            resource_type: requested.resource_type,
+            resource_name: requested.resource_name.clone(),
             ..Default::default()
         }
     };
     let responses = request.resources.iter().zip(outcomes).map(response).collect();
-    let answer = IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() };
-    Decision { records, answer }
+    let response =
+        IncrementalAlterConfigsResponse { responses, ..IncrementalAlterConfigsResponse::default() };
+    Decision { records, response }
 }
 
 /// Decides on a whole AlterConfigs request.
@@ -166,17 +167,17 @@ pub(super) fn alter(
 ) -> Decision<AlterConfigsResponse> {
     let (records, outcomes) = alter_each(context, &request.resources, request.validate_only);
     let response =
-        |(asked, (error_code, error_message)): (&alter_configs_request::AlterConfigsResource, _)| {
+        |(requested, (error_code, error_message)): (&alter_configs_request::AlterConfigsResource, _)| {
             alter_configs_response::AlterConfigsResourceResponse {
                 error_code,
                 error_message,
-                resource_type: asked.resource_type,
-                resource_name: asked.resource_name.clone(),
+                resource_type: requested.resource_type,
+                resource_name: requested.resource_name.clone(),
                 ..Default::default()
             }
         };
     let responses = request.resources.iter().zip(outcomes).map(response).collect();
-    Decision { records, answer: AlterConfigsResponse { responses, ..AlterConfigsResponse::default() } }
+    Decision { records, response: AlterConfigsResponse { responses, ..AlterConfigsResponse::default() } }
 }
 
 /// The settings of topics and groups are theirs; all others are the cluster's.
@@ -184,7 +185,7 @@ fn resource(type_id: i8, name: &str) -> ConfigResource {
     ConfigResource { type_id, name: name.to_owned() }
 }
 
-fn operation(code: i8) -> Result<Operation, Refusal> {
+fn operation(code: i8) -> Result<Operation, Rejection> {
     match code {
         0 => Ok(Operation::Set),
         1 => Ok(Operation::Delete),
@@ -195,17 +196,17 @@ fn operation(code: i8) -> Result<Operation, Refusal> {
 }
 
 /// Everything that a request changes stands in one batch.
-fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), Refusal> {
+fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), Rejection> {
     let bytes: usize = values.map(|value| value.map_or(0, |value| value.len())).sum();
     if bytes <= SETTINGS_BYTES_MAX {
         return Ok(());
     }
     let message = format!("The request has {bytes} bytes of configs; the limit is {SETTINGS_BYTES_MAX}.");
-    Err(Refusal::new(ErrorCode::PolicyViolation, message))
+    Err(Rejection::new(ErrorCode::PolicyViolation, message))
 }
 
 fn take(
-    outcome: Result<Vec<MetadataRecord>, Refusal>,
+    outcome: Result<Vec<MetadataRecord>, Rejection>,
     records: &mut Vec<MetadataRecord>,
 ) -> (i16, Option<Str>) {
     match outcome {
@@ -213,7 +214,7 @@ fn take(
             records.append(&mut made);
             (0, None)
         }
-        Err(refusal) => refusal.fields(),
+        Err(rejection) => rejection.fields(),
     }
 }
 
@@ -223,7 +224,7 @@ fn change(
     resource: &ConfigResource,
     changes: &[Change<'_>],
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, Rejection> {
     let kind = check_resource(context, resource)?;
     let scope = match kind {
         ConfigResourceType::Topic => Scope::Topic,
@@ -259,7 +260,7 @@ fn change(
 }
 
 /// The resource is of a known kind, and there.
-fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<ConfigResourceType, Refusal> {
+fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<ConfigResourceType, Rejection> {
     let kind =
         resource.kind().ok_or_else(|| invalid(format!("Unexpected resource type {}.", resource.type_id)))?;
     let name = resource.name.as_str();
@@ -267,7 +268,7 @@ fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<Co
         ConfigResourceType::Topic if name.is_empty() => {
             Err(invalid("Default topic resources are not allowed."))
         }
-        ConfigResourceType::Topic if context.image().topic(name).is_none() => Err(Refusal::new(
+        ConfigResourceType::Topic if context.image().topic(name).is_none() => Err(Rejection::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("The topic '{name}' does not exist."),
         )),
@@ -289,12 +290,12 @@ fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<Co
     }
 }
 
-fn unknown_broker(id: i32) -> Refusal {
-    Refusal::new(ErrorCode::BrokerIdNotRegistered, format!("Broker {id} is not registered."))
+fn unknown_broker(id: i32) -> Rejection {
+    Rejection::new(ErrorCode::BrokerIdNotRegistered, format!("Broker {id} is not registered."))
 }
 
 /// One change, made to the settings as they would be.
-fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Result<(), Refusal> {
+fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Result<(), Rejection> {
     if change.operation == Operation::Delete {
         after.remove(change.name);
         return Ok(());
@@ -308,7 +309,7 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
     }
     if key.kind != Kind::List {
         let word = if change.operation == Operation::Append { "APPEND" } else { "SUBTRACT" };
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::InvalidConfig,
             format!("Can't {word} to key {name} because its type is not LIST."),
         ));
@@ -330,14 +331,14 @@ fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Resu
     Ok(())
 }
 
-fn list(key: &ConfigKey, text: &str) -> Result<Vec<String>, Refusal> {
+fn list(key: &ConfigKey, text: &str) -> Result<Vec<String>, Rejection> {
     match key.parse(text)? {
         Value::List(items) => Ok(items),
         other => Ok(vec![other.to_string()]),
     }
 }
 
-fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Refusal> {
+fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Rejection> {
     let found = if scope == Scope::Broker { broker_key(name) } else { table::find(scope, name) };
     found.ok_or_else(|| {
         let hint = suggest(name, table::keys(scope).map(|key| key.name));
@@ -348,7 +349,7 @@ fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Refusal> {
             Scope::Group => (ErrorCode::InvalidConfig, "group"),
             Scope::ClientMetrics => (ErrorCode::InvalidConfig, "client metrics"),
         };
-        Refusal::new(code, format!("Unknown {word} config name: {name}{hint}"))
+        Rejection::new(code, format!("Unknown {word} config name: {name}{hint}"))
     })
 }
 
@@ -359,7 +360,7 @@ fn check_settings(
     resource: &ConfigResource,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     match kind {
         ConfigResourceType::Topic => Ok(TopicConfig::check_change(context.config, after, named)?),
         ConfigResourceType::Broker => check_broker_settings(context, resource, named, after),
@@ -376,7 +377,7 @@ fn check_settings(
     }
 }
 
-fn check_plain(scope: Scope, named: &BTreeSet<&str>, after: &Settings) -> Result<(), Refusal> {
+fn check_plain(scope: Scope, named: &BTreeSet<&str>, after: &Settings) -> Result<(), Rejection> {
     for (name, value) in after.iter().filter(|(name, _)| named.contains(name.as_str())) {
         find_key(scope, name)?.check_supported(value)?;
     }
@@ -388,7 +389,7 @@ fn check_broker_settings(
     resource: &ConfigResource,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     let is_default = resource.name.is_empty();
     for name in named {
         let Some(key) = broker_key(name) else { continue };
@@ -427,9 +428,9 @@ fn check_broker_settings(
     if let Some(error) = whole.ignored_settings().find(|error| !known.contains(error)) {
         return Err(invalid(error.to_string()));
     }
-    let lets_clients_in =
-        |name: &&&str| broker_key(name).is_some_and(|key| LETS_CLIENTS_IN.contains(&key.name));
-    for name in named.iter().filter(lets_clients_in) {
+    let is_connection_limit =
+        |name: &&&str| broker_key(name).is_some_and(|key| CONNECTION_LIMITS.contains(&key.name));
+    for name in named.iter().filter(is_connection_limit) {
         if whole.text(name).as_deref() == Some("0") {
             return Err(invalid(format!(
                 "{name}=0 is not allowed: no client could connect to change it again"
@@ -440,23 +441,23 @@ fn check_broker_settings(
 }
 
 /// Kafka's pools of threads grow to double and shrink to half at most, at a time.
-fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -> Result<(), Refusal> {
+fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -> Result<(), Rejection> {
     if !THREAD_POOLS.contains(&name) {
         return Ok(());
     }
     let number = |config: &BrokerConfig| config.text(name).and_then(|text| text.parse::<i64>().ok());
     let (Some(current), Some(wanted)) = (number(before), number(after)) else { return Ok(()) };
-    let refuse = |rule: &str| {
+    let reject = |rule: &str| {
         Err(invalid(format!("{name}={wanted} is invalid: it must be {rule} the current value {current}")))
     };
     if wanted < 1 && name == "log.cleaner.threads" {
         return Err(invalid(format!("{name}={wanted} is invalid: it must be at least 1")));
     }
     if wanted < current / 2 {
-        return refuse("at least half");
+        return reject("at least half");
     }
     if wanted > current * 2 {
-        return refuse("no more than double");
+        return reject("no more than double");
     }
     Ok(())
 }
@@ -467,14 +468,14 @@ fn check_elr(
     is_default: bool,
     named: &BTreeSet<&str>,
     after: &Settings,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     if !named.contains(MIN_ISR) || context.image().feature(ELR_FEATURE) == 0 {
         return Ok(());
     }
-    let refuse = |message: &str| Err(Refusal::new(ErrorCode::InvalidConfig, message));
+    let reject = |message: &str| Err(Rejection::new(ErrorCode::InvalidConfig, message));
     match (is_default, after.contains_key(MIN_ISR)) {
-        (false, _) => refuse("Broker-level min.insync.replicas cannot be altered while ELR is enabled."),
-        (true, false) => refuse("Cluster-level min.insync.replicas cannot be removed while ELR is enabled."),
+        (false, _) => reject("Broker-level min.insync.replicas cannot be altered while ELR is enabled."),
+        (true, false) => reject("Cluster-level min.insync.replicas cannot be removed while ELR is enabled."),
         (true, true) => Ok(()),
     }
 }
@@ -511,10 +512,10 @@ fn records(
     records
 }
 
-impl Answer for AlterConfigsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for AlterConfigsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = refusal.fields();
+            (response.error_code, response.error_message) = rejection.fields();
         }
     }
 
@@ -523,10 +524,10 @@ impl Answer for AlterConfigsResponse {
     }
 }
 
-impl Answer for IncrementalAlterConfigsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for IncrementalAlterConfigsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = refusal.fields();
+            (response.error_code, response.error_message) = rejection.fields();
         }
     }
 

@@ -1,4 +1,4 @@
-//! What every decision is made of: what is asked about ([`Context`]), what is refused ([`Refusal`]), and what
+//! What every decision is made of: what is asked about ([`Context`]), what is refused ([`Rejection`]), and what
 //! comes out ([`Decision`]): records that must be in the log before the answer is true.
 
 use std::any::Any;
@@ -13,18 +13,18 @@ use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::envelope::Client;
-use super::mutations::Mutations;
+use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
 /// A request, or one item of it, that is refused.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Refusal {
+pub struct Rejection {
     /// Kafka's code.
     pub code: ErrorCode,
     pub message: String,
 }
 
-impl Refusal {
+impl Rejection {
     /// `code` with a message.
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
@@ -36,19 +36,19 @@ impl Refusal {
     }
 }
 
-impl From<ConfigError> for Refusal {
+impl From<ConfigError> for Rejection {
     fn from(error: ConfigError) -> Self {
         Self::new(ErrorCode::InvalidConfig, error.to_string())
     }
 }
 
-impl From<ApplyError> for Refusal {
+impl From<ApplyError> for Rejection {
     fn from(error: ApplyError) -> Self {
         Self::new(ErrorCode::UnknownServerError, error.to_string())
     }
 }
 
-impl From<AuthorizationError> for Refusal {
+impl From<AuthorizationError> for Rejection {
     fn from(denied: AuthorizationError) -> Self {
         let message = denied.to_string();
         Self::new(denied.into(), message)
@@ -57,17 +57,17 @@ impl From<AuthorizationError> for Refusal {
 
 /// What whoever asks for a decision needs.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Needs {
+pub(super) enum RequiredAcl {
     /// This right to the cluster: without it nothing is decided.
     Cluster(Operation),
     /// Rights to what the request names. The decision asks [`Context::authorization`] for each.
-    Names,
+    PerResource,
 }
 
 /// `decide` for whoever asks: by their rights, with the entries as they will be, and within their quota.
-pub(super) fn on_behalf_of<R: Request<Response: Answer>>(
+pub(super) fn on_behalf_of<R: Request<Response: DecisionResponse>>(
     client: Option<Arc<Client>>,
-    needs: Needs,
+    needs: RequiredAcl,
     decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Clone + Send + Sync + 'static,
 ) -> impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Clone + Send + Sync + 'static {
     move |context, request| {
@@ -76,12 +76,12 @@ pub(super) fn on_behalf_of<R: Request<Response: Answer>>(
             let index = context.image().acls().index();
             context.authorization = Authorization::new(&authorizer_of(config), index, &client.origin);
         }
-        if let Needs::Cluster(operation) = needs
+        if let RequiredAcl::Cluster(operation) = needs
             && let Err(denied) = context.authorization.cluster(operation)
         {
-            let mut answer = R::Response::default();
-            answer.refuse(&denied.into());
-            return Decision { records: Vec::new(), answer };
+            let mut response = R::Response::default();
+            response.reject(&denied.into());
+            return Decision { records: Vec::new(), response };
         }
         decide(context, request)
     }
@@ -97,13 +97,13 @@ pub(super) struct Context<'a> {
     pub static_config: &'a BrokerConfig,
     pub node_id: i32,
     /// Draws an id that nobody has had.
-    pub draw_id: &'a mut dyn FnMut() -> Uuid,
+    pub generate_id: &'a mut dyn FnMut() -> Uuid,
     /// Where the search for replicas begins, so that topics spread.
     pub next_start: &'a mut usize,
     /// Which brokers were heard of, and when.
     pub sessions: &'a mut BrokerSessions,
     /// What clients have left of their quotas.
-    pub mutations: &'a mut Mutations,
+    pub mutations: &'a mut MutationQuotas,
     /// Milliseconds of the clock that never goes back.
     pub elapsed_ms: i64,
     /// The offset that the first record of the decision gets.
@@ -124,21 +124,21 @@ impl Context<'_> {
     }
 
     /// Builds on these records from now on.
-    pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), Refusal> {
-        records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(Refusal::from)
+    pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), Rejection> {
+        records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(Rejection::from)
     }
 }
 
-/// What was decided: all of `records`, in one piece, make `answer` true.
+/// What was decided: all of `records`, in one piece, make `response` true.
 pub(super) struct Decision<A> {
     pub records: Vec<MetadataRecord>,
-    pub answer: A,
+    pub response: A,
 }
 
 /// An answer that can be turned into a refusal of everything in it, for when its records cannot be written.
-pub(super) trait Answer: Any + Send {
+pub(super) trait DecisionResponse: Any + Send {
     /// Refuses every item that was not refused already.
-    fn refuse(&mut self, refusal: &Refusal);
+    fn reject(&mut self, rejection: &Rejection);
 
     /// The error codes in it that may say that somebody else is the controller.
     fn codes(&self) -> Vec<i16> {
@@ -153,12 +153,12 @@ pub(super) const SETTINGS_BYTES_MAX: usize = 4 << 20;
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
 /// A value or name that a record can carry.
-pub(super) fn check_text(what: &str, text: &str) -> Result<(), Refusal> {
+pub(super) fn check_text(what: &str, text: &str) -> Result<(), Rejection> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(());
     }
     let message = format!("{what} is {} bytes long; the limit is {TEXT_BYTES_MAX}.", text.len());
-    Err(Refusal::new(ErrorCode::InvalidRequest, message))
+    Err(Rejection::new(ErrorCode::InvalidRequest, message))
 }
 
 /// The names that stand in a request more than once.

@@ -9,7 +9,7 @@ use klamm_protocol::messages::elect_leaders_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::partition_change::{Election, NO_LEADER, PartitionChange};
 
 const PREFERRED: i8 = 0;
@@ -21,21 +21,21 @@ pub(super) fn elect_leaders(
     context: &mut Context<'_>,
     request: &ElectLeadersRequest,
 ) -> Decision<ElectLeadersResponse> {
-    let mut answer = ElectLeadersResponse::default();
+    let mut response = ElectLeadersResponse::default();
     let election = match request.election_type {
         PREFERRED => Election::Preferred,
         UNCLEAN => Election::Unclean,
         _ => {
-            answer.refuse(&Refusal::new(ErrorCode::InvalidRequest, "Unknown election type."));
-            return Decision { records: Vec::new(), answer };
+            response.reject(&Rejection::new(ErrorCode::InvalidRequest, "Unknown election type."));
+            return Decision { records: Vec::new(), response };
         }
     };
     let mut records = Vec::new();
     match &request.topic_partitions {
-        Some(asked) => {
-            for topic in asked {
+        Some(requested) => {
+            for topic in requested {
                 let result = elect_in(context, &topic.topic, &topic.partitions, election, &mut records);
-                answer.replica_election_results.push(result);
+                response.replica_election_results.push(result);
             }
         }
         None => {
@@ -45,11 +45,11 @@ pub(super) fn elect_leaders(
                 let mut result = elect_in(context, &name, &all.collect::<Vec<i32>>(), election, &mut records);
                 let not_needed = ErrorCode::ElectionNotNeeded.code();
                 result.partition_result.retain(|partition| partition.error_code != not_needed);
-                answer.replica_election_results.push(result);
+                response.replica_election_results.push(result);
             }
         }
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn elect_in(
@@ -64,7 +64,7 @@ fn elect_in(
         let mut partition = PartitionResult { partition_id, ..PartitionResult::default() };
         match elect(context, topic, partition_id, election) {
             Ok(record) => records.push(record),
-            Err(refusal) => (partition.error_code, partition.error_message) = refusal.fields(),
+            Err(rejection) => (partition.error_code, partition.error_message) = rejection.fields(),
         }
         result.partition_result.push(partition);
     }
@@ -76,9 +76,9 @@ fn elect(
     name: &str,
     partition_id: i32,
     election: Election,
-) -> Result<MetadataRecord, Refusal> {
+) -> Result<MetadataRecord, Rejection> {
     let unknown = || {
-        Refusal::new(
+        Rejection::new(
             ErrorCode::UnknownTopicOrPartition,
             format!("Partition {name}-{partition_id} does not exist."),
         )
@@ -89,9 +89,9 @@ fn elect(
         Election::Preferred => partition.replicas.first() == Some(&partition.leader),
         _ => partition.leader != NO_LEADER,
     };
-    let refuse = |code: ErrorCode| Refusal::new(code, code.message());
+    let reject = |code: ErrorCode| Rejection::new(code, code.message());
     if is_there {
-        return Err(refuse(ErrorCode::ElectionNotNeeded));
+        return Err(reject(ErrorCode::ElectionNotNeeded));
     }
     let mut change = PartitionChange::new(context.image(), context.config, &topic, partition_id, partition);
     change.election = election;
@@ -99,14 +99,14 @@ fn elect(
         Election::Preferred => ErrorCode::PreferredLeaderNotAvailable,
         _ => ErrorCode::EligibleLeadersNotAvailable,
     };
-    let record = change.build().ok_or_else(|| refuse(unavailable))?;
+    let record = change.build().ok_or_else(|| reject(unavailable))?;
     context.apply(std::slice::from_ref(&record))?;
     Ok(record)
 }
 
-impl Answer for ElectLeadersResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.error_code = refusal.code.code();
+impl DecisionResponse for ElectLeadersResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.error_code = rejection.code.code();
         self.replica_election_results.clear();
     }
 

@@ -34,7 +34,11 @@ pub(super) fn arrive(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<M
 }
 
 /// The broker stopped without closing its logs: nowhere is it in sync, and nowhere may it lead without being so.
-pub(super) fn stop_uncleanly(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<MetadataRecord> {
+pub(super) fn handle_unclean_shutdown(
+    image: &Image,
+    config: &BrokerConfig,
+    broker: i32,
+) -> Vec<MetadataRecord> {
     let concerns = |_: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.isr.contains(&broker) || partition.eligible_leader_replicas.contains(&broker)
     };

@@ -35,7 +35,7 @@ impl Client {
 }
 
 /// `request` in an envelope.
-pub(super) fn seal(
+pub(super) fn wrap_in_envelope(
     client: &Client,
     key: ApiKey,
     version: i16,
@@ -56,8 +56,8 @@ pub(super) fn seal(
 }
 
 /// What was answered to the request inside.
-pub(super) fn unseal<R: Request>(answer: Bytes, version: i16) -> Result<R::Response, DecodeError> {
-    let mut decoder = Decoder::new(answer);
+pub(super) fn decode_response<R: Request>(response: Bytes, version: i16) -> Result<R::Response, DecodeError> {
+    let mut decoder = Decoder::new(response);
     ResponseHeader::decode(&mut decoder, R::KEY, version)?;
     R::Response::decode(&mut decoder, version)
 }
@@ -108,10 +108,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sealed_says_who_sent_it_and_what() {
+    fn an_envelope_carries_the_sender_and_the_request() {
         for host in ["10.1.2.3", "2001:db8::1"] {
             let client = client(host);
-            let sealed = seal(&client, ApiKey::CreateTopics, 7, &CreateTopicsRequest::default()).unwrap();
+            let sealed =
+                wrap_in_envelope(&client, ApiKey::CreateTopics, 7, &CreateTopicsRequest::default()).unwrap();
             let (principal, host) = client_of(&sealed).unwrap();
             assert_eq!((principal, host), (client.origin.principal, client.origin.host));
             let mut decoder = Decoder::new(sealed.request_data);
@@ -132,7 +133,8 @@ mod tests {
     #[test]
     fn an_envelope_without_a_sender_is_refused() {
         let sealed =
-            seal(&client("10.1.2.3"), ApiKey::CreateTopics, 7, &CreateTopicsRequest::default()).unwrap();
+            wrap_in_envelope(&client("10.1.2.3"), ApiKey::CreateTopics, 7, &CreateTopicsRequest::default())
+                .unwrap();
         for request_principal in
             [None, Some(Bytes::from_static(b"\0")), Some(Bytes::from_static(b"\0\x09ab"))]
         {

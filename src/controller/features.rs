@@ -12,7 +12,7 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use klamm_protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 
 use super::brokers::{FEATURES, KRAFT_FEATURE, min_isr_record};
-use super::decision::{Answer, Context, Decision, Refusal, repeated};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
@@ -28,39 +28,42 @@ pub(super) fn update(
     kraft_version: i16,
 ) -> Decision<UpdateFeaturesResponse> {
     let twice = repeated(request.feature_updates.iter().map(|update| update.feature.as_str()));
-    let mut answer = UpdateFeaturesResponse::default();
+    let mut response = UpdateFeaturesResponse::default();
     let mut records = Vec::new();
-    let mut first_refusal = None;
+    let mut first_rejection = None;
     for update in &request.feature_updates {
         let mut result = UpdatableFeatureResult { feature: update.feature.clone(), ..Default::default() };
         let outcome = if twice.contains(update.feature.as_str()) {
-            Err(Refusal::new(ErrorCode::InvalidRequest, "The feature appears more than once in the request."))
+            Err(Rejection::new(
+                ErrorCode::InvalidRequest,
+                "The feature appears more than once in the request.",
+            ))
         } else {
             check(context.image(), update, kraft_version).map(|changes| (changes, update))
         };
         match outcome {
             Ok((true, update)) => records.extend(records_of(context, update)),
             Ok((false, _)) => {}
-            Err(refusal) => {
-                (result.error_code, result.error_message) = refusal.fields();
-                first_refusal.get_or_insert(refusal);
+            Err(rejection) => {
+                (result.error_code, result.error_message) = rejection.fields();
+                first_rejection.get_or_insert(rejection);
             }
         }
-        answer.results.push(result);
+        response.results.push(result);
     }
-    if let Some(refusal) = first_refusal {
-        let message = format!("No features were updated: {}", refusal.message);
-        answer.refuse(&Refusal::new(refusal.code, message));
+    if let Some(rejection) = first_rejection {
+        let message = format!("No features were updated: {}", rejection.message);
+        response.reject(&Rejection::new(rejection.code, message));
         records.clear();
     }
     if request.validate_only {
         records.clear();
     }
-    if let Err(refusal) = context.apply(&records) {
-        answer.refuse(&refusal);
+    if let Err(rejection) = context.apply(&records) {
+        response.reject(&rejection);
         records.clear();
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataRecord> {
@@ -81,11 +84,11 @@ fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataR
 }
 
 /// Whether anything changes by it.
-fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result<bool, Refusal> {
+fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result<bool, Rejection> {
     let (name, level) = (update.feature.as_str(), update.max_version_level);
-    let refuse = |why: String| {
+    let reject = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
-        Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message))
+        Err(Rejection::new(ErrorCode::InvalidUpdateVersion, message))
     };
     // Version 0 of the request knows only whether it may go down.
     let kind = match update.upgrade_type {
@@ -93,34 +96,34 @@ fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result
         kind => kind,
     };
     if !(UPGRADE..=UNSAFE_DOWNGRADE).contains(&kind) {
-        return refuse("The controller does not support the given upgrade type.".to_owned());
+        return reject("The controller does not support the given upgrade type.".to_owned());
     }
     let is_quorums = name == KRAFT_FEATURE.0;
     let current = if is_quorums { kraft_version } else { image.feature(name) };
     if level < 0 {
-        return refuse("A feature level must not be negative.".to_owned());
+        return reject("A feature level must not be negative.".to_owned());
     }
     if let Some(why) = unsupported(image, name, level) {
-        return refuse(why);
+        return reject(why);
     }
     match (level.cmp(&current), kind) {
         (std::cmp::Ordering::Less, UPGRADE) => {
-            refuse("This is a downgrade, which the upgrade type does not allow.".to_owned())
+            reject("This is a downgrade, which the upgrade type does not allow.".to_owned())
         }
         (std::cmp::Ordering::Greater, SAFE_DOWNGRADE | UNSAFE_DOWNGRADE) => {
-            refuse("This is an upgrade, but the request asks for a downgrade.".to_owned())
+            reject("This is an upgrade, but the request asks for a downgrade.".to_owned())
         }
         (std::cmp::Ordering::Less, _) if is_quorums => {
-            refuse("kraft.version cannot be downgraded.".to_owned())
+            reject("kraft.version cannot be downgraded.".to_owned())
         }
-        (std::cmp::Ordering::Greater, _) if is_quorums => refuse(
+        (std::cmp::Ordering::Greater, _) if is_quorums => reject(
             "The voters of this quorum come from controller.quorum.voters. klamm cannot move them into the metadata \
             log of an existing cluster."
                 .to_owned(),
         ),
         (std::cmp::Ordering::Less, _) if name == METADATA_VERSION => match keeps_records(current, level) {
             true => Ok(true),
-            false => refuse("Metadata would be lost, because the lower level has no records for it.".to_owned()),
+            false => reject("Metadata would be lost, because the lower level has no records for it.".to_owned()),
         },
         (order, _) => Ok(order != std::cmp::Ordering::Equal),
     }
@@ -155,9 +158,9 @@ fn unsupported(image: &Image, name: &str, level: i16) -> Option<String> {
     controller.map(|controller| format!("Controller {} does not support it.", controller.controller_id))
 }
 
-impl Answer for UpdateFeaturesResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for UpdateFeaturesResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
     }
 
     fn codes(&self) -> Vec<i16> {

@@ -12,22 +12,22 @@ use klamm_security::Principal;
 use klamm_types::{Boxed, Clock};
 use tokio::sync::oneshot;
 
-use super::any_request::{AnyAnswer, AnyRequest};
-use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};
-use super::envelope::{Client, seal, unseal};
+use super::any_request::{AnyRequest, AnyResponse};
+use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
+use super::envelope::{Client, decode_response, wrap_in_envelope};
 use super::job::Pending;
 use super::quorum::Endpoint;
 use super::thread::Command;
-use super::tokens::Asker;
+use super::tokens::Requester;
 use super::{Controller, Leader};
 
 /// How long a request waits for a controller that answers: less than the 30 seconds after which clients listen no more,
 /// who would not hear why.
-const PATIENCE: Duration = Duration::from_secs(25);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long a controller may be silent: it may have been cut off.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause before somebody is asked again.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The way to the active controller.
 pub(super) struct Channel {
@@ -46,7 +46,7 @@ impl Channel {
     pub(super) fn new(node_id: i32, clock: Arc<dyn Clock>, calls: ConnectionOptions) -> Arc<Self> {
         let options = ConnectionOptions {
             client_id: format!("klamm-broker-{node_id}").into(),
-            request_timeout: ANSWER_TIMEOUT,
+            request_timeout: REQUEST_TIMEOUT,
             clock,
             ..calls
         };
@@ -87,10 +87,10 @@ impl Channel {
         let frame = match client {
             None => connection.call_any(api, request, version).await?,
             Some(client) => {
-                let envelope = seal(client, api, version, request);
+                let envelope = wrap_in_envelope(client, api, version, request);
                 let envelope = envelope.map_err(|source| ConnectionError::Encode { api, version, source })?;
-                let answer = connection.call(&envelope).await?;
-                match (ErrorCode::from_wire(answer.error_code), answer.response_data) {
+                let response = connection.call(&envelope).await?;
+                match (ErrorCode::from_wire(response.error_code), response.response_data) {
                     (ErrorCode::None, Some(inside)) => inside,
                     (code, _) => return Err(ConnectionError::Refused { peer, code }),
                 }
@@ -101,7 +101,7 @@ impl Channel {
 }
 
 /// Why nobody has decided.
-fn nobody_in_office(leader: &Leader, forwards: bool) -> String {
+fn no_controller_message(leader: &Leader, forwards: bool) -> String {
     match leader.id {
         None => "The cluster has no active controller: its quorum has no leader. Check that a majority of the voters is running."
             .to_owned(),
@@ -125,116 +125,125 @@ impl Controller {
     }
 
     /// Has `request` decided, here or where the active controller is.
-    pub(super) async fn ask<R>(
+    pub(super) async fn submit<R>(
         &self,
         request: R,
-        needs: Needs,
+        needs: RequiredAcl,
         decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Clone + Send + Sync + 'static,
     ) -> R::Response
     where
         R: Request + Send + Sync + 'static,
-        R::Response: Answer,
+        R::Response: DecisionResponse,
     {
         let request = AnyRequest::new(request, on_behalf_of(self.client.clone(), needs, decide));
-        self.answer(request).await.into_response()
+        self.dispatch(request).await.into_response()
     }
 
-    fn answer(&self, request: AnyRequest) -> Boxed<'_, AnyAnswer> {
+    fn dispatch(&self, request: AnyRequest) -> Boxed<'_, AnyResponse> {
         Box::pin(async move {
             if self.is_member {
-                return self.ask_leaders(&request).await;
+                return self.submit_with_retries(&request).await;
             }
-            let answer = self.decide_here(&request).await;
+            let response = self.decide_here(&request).await;
             // A standalone node has no other controller to wait for.
-            answer.unwrap_or_else(|| match self.shared.failure.get() {
-                Some(failure) => self.refuse(&request, failure.code, &failure.message),
-                None => self.refuse(&request, ErrorCode::NotController, "The controller is shutting down."),
+            response.unwrap_or_else(|| match self.shared.failure.get() {
+                Some(failure) => self.reject(&request, failure.code, &failure.message),
+                None => self.reject(&request, ErrorCode::NotController, "The controller is shutting down."),
             })
         })
     }
 
     /// Hands a request to the thread. One that could not be sent, or was not decided, is gone and its answer with it.
-    async fn decide_here(&self, request: &AnyRequest) -> Option<AnyAnswer> {
-        let (reply, answer) = oneshot::channel();
+    async fn decide_here(&self, request: &AnyRequest) -> Option<AnyResponse> {
+        let (reply, response) = oneshot::channel();
         let decide = Arc::clone(&request.decide);
         let job = Pending::new(move |context: &mut Context<'_>| decide(context), reply);
         self.send(Command::Decide(Box::new(job)));
-        answer.await.ok()
+        response.await.ok()
     }
 
     /// Asks one leader of the quorum after the other, until one decides or the time is over.
-    async fn ask_leaders(&self, request: &AnyRequest) -> AnyAnswer {
-        let deadline = self.channel.options.clock.elapsed() + PATIENCE;
+    async fn submit_with_retries(&self, request: &AnyRequest) -> AnyResponse {
+        let deadline = self.channel.options.clock.elapsed() + RETRY_TIMEOUT;
         let mut changes = self.leader();
         loop {
             let leader = changes.borrow_and_update().clone();
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 biased;
-                answer = self.ask_once(&leader, request) => answer,
+                response = self.submit_once(&leader, request) => response,
                 // Whoever was asked may have been cut off: nobody waits for its answer.
                 _ = changes.wait_for(|known| known.epoch != leader.epoch) => continue,
             };
-            match answer {
-                Ok(answer) if !answer.codes().contains(&ErrorCode::NotController.code()) => return answer,
+            match response {
+                Ok(response) if !response.codes().contains(&ErrorCode::NotController.code()) => {
+                    return response;
+                }
                 Err(ConnectionError::UnsupportedVersion { peer, .. }) => {
                     let why = format!("The controller at {peer} does not support this request.");
-                    return self.refuse(request, ErrorCode::UnsupportedVersion, &why);
+                    return self.reject(request, ErrorCode::UnsupportedVersion, &why);
                 }
                 Err(ref error @ ConnectionError::Refused { ref peer, code }) if !error.is_retriable() => {
                     let why = format!(
                         "The controller at {peer} rejects requests from this broker: {}",
                         code.message()
                     );
-                    return self.refuse(request, code, &why);
+                    return self.reject(request, code, &why);
                 }
                 _ => {}
             }
             let clock = &self.channel.options.clock;
             if !self.forwards || clock.elapsed() >= deadline {
-                let why = nobody_in_office(&leader, self.forwards);
-                return self.refuse(request, ErrorCode::NotController, &why);
+                let why = no_controller_message(&leader, self.forwards);
+                return self.reject(request, ErrorCode::NotController, &why);
             }
             tokio::select! {
                 _ = changes.changed() => {}
-                () = clock.wait(RETRY_PAUSE) => {}
+                () = clock.wait(RETRY_BACKOFF) => {}
             }
         }
     }
 
     /// The same for what depends on who asks, and on the time.
-    pub(super) async fn ask_about_tokens<R>(
+    pub(super) async fn submit_token_request<R>(
         &self,
         request: R,
-        decide: fn(&mut Context<'_>, &R, Asker<'_>) -> Decision<R::Response>,
+        decide: fn(&mut Context<'_>, &R, Requester<'_>) -> Decision<R::Response>,
     ) -> R::Response
     where
         R: Request + Send + Sync + 'static,
-        R::Response: Answer,
+        R::Response: DecisionResponse,
     {
         let clock = Arc::clone(self.channel.clock());
         let principal = self.client.as_ref().map(|client| Arc::clone(&client.origin.principal));
         let principal = principal.unwrap_or_else(|| Arc::new(Principal::anonymous()));
         let decide = move |context: &mut Context<'_>, request: &R| {
-            decide(context, request, Asker { principal: &principal, now_ms: clock.now_ms() })
+            decide(context, request, Requester { principal: &principal, now_ms: clock.now_ms() })
         };
-        self.ask(request, Needs::Names, decide).await
+        self.submit(request, RequiredAcl::PerResource, decide).await
     }
 
     /// The leader's own answer to what is not a decision; `None` where that is this node, or nobody is known.
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let leader = self.leader().borrow().clone();
         let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
-        self.channel.call(&endpoint, self.client.as_deref(), (R::KEY, request), unseal::<R>).await.ok()
+        self.channel
+            .call(&endpoint, self.client.as_deref(), (R::KEY, request), decode_response::<R>)
+            .await
+            .ok()
     }
 
     /// Asks whoever is in office, if somebody is.
-    async fn ask_once(&self, leader: &Leader, request: &AnyRequest) -> Result<AnyAnswer, ConnectionError> {
-        let nobody = || ConnectionError::Disconnected {
+    async fn submit_once(
+        &self,
+        leader: &Leader,
+        request: &AnyRequest,
+    ) -> Result<AnyResponse, ConnectionError> {
+        let unavailable = || ConnectionError::Disconnected {
             peer: "controller".into(),
             why: "not the active controller".into(),
         };
         if leader.is_active {
-            return self.decide_here(request).await.ok_or_else(nobody);
+            return self.decide_here(request).await.ok_or_else(unavailable);
         }
         match &leader.endpoint {
             Some(endpoint) if self.forwards && leader.id != Some(self.node_id) => {
@@ -242,7 +251,7 @@ impl Controller {
                     .call(endpoint, self.client.as_deref(), (request.key, &*request.message), request.read)
                     .await
             }
-            _ => Err(nobody()),
+            _ => Err(unavailable()),
         }
     }
 }

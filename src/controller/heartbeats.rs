@@ -13,17 +13,17 @@ use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrat
 use klamm_types::Uuid;
 
 use super::brokers::{fence, unfence};
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::{arrive, balance, elect_uncleanly, leave, leave_where};
 
 /// What a broker is, and what it becomes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum State {
+enum BrokerState {
     Fenced,
-    Serving,
+    Unfenced,
     /// It hands its leaderships over.
-    Stopping,
-    Stopped,
+    ControlledShutdown,
+    ShutdownNow,
 }
 
 /// Decides on one heartbeat.
@@ -31,20 +31,20 @@ pub(super) fn heartbeat(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
 ) -> Decision<BrokerHeartbeatResponse> {
-    match beat(context, request) {
-        Ok((records, answer)) => Decision { records, answer },
-        Err(refusal) => {
-            let mut answer = BrokerHeartbeatResponse { is_fenced: true, ..Default::default() };
-            answer.refuse(&refusal);
-            Decision { records: Vec::new(), answer }
+    match process_heartbeat(context, request) {
+        Ok((records, response)) => Decision { records, response },
+        Err(rejection) => {
+            let mut response = BrokerHeartbeatResponse { is_fenced: true, ..Default::default() };
+            response.reject(&rejection);
+            Decision { records: Vec::new(), response }
         }
     }
 }
 
-fn beat(
+fn process_heartbeat(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
-) -> Result<(Vec<MetadataRecord>, BrokerHeartbeatResponse), Refusal> {
+) -> Result<(Vec<MetadataRecord>, BrokerHeartbeatResponse), Rejection> {
     let id = request.broker_id;
     check_epoch(context, id, request.broker_epoch)?;
     let is_caught_up = is_caught_up(context, request);
@@ -52,33 +52,33 @@ fn beat(
     let mut records = Vec::new();
     if now != next {
         records = match next {
-            State::Fenced | State::Stopped => fence_broker(context, id)?,
-            State::Serving => unfence_broker(context, id)?,
-            State::Stopping => begin_stop(context, id)?,
+            BrokerState::Fenced | BrokerState::ShutdownNow => fence_broker(context, id)?,
+            BrokerState::Unfenced => unfence_broker(context, id)?,
+            BrokerState::ControlledShutdown => begin_controlled_shutdown(context, id)?,
         };
     }
     context.sessions.touch(id, request.current_metadata_offset, context.elapsed_ms);
     records.append(&mut fail_directories(context, id, &request.offline_log_dirs)?);
     records.append(&mut cordon_directories(context, request)?);
-    if next == State::Stopping {
+    if next == BrokerState::ControlledShutdown {
         context.sessions.begin_shutdown(id, context.next_offset + records.len() as i64 - 1);
     }
-    let answer = BrokerHeartbeatResponse {
+    let response = BrokerHeartbeatResponse {
         is_caught_up,
-        is_fenced: matches!(next, State::Fenced | State::Stopped),
-        should_shut_down: next == State::Stopped,
+        is_fenced: matches!(next, BrokerState::Fenced | BrokerState::ShutdownNow),
+        should_shut_down: next == BrokerState::ShutdownNow,
         ..BrokerHeartbeatResponse::default()
     };
-    Ok((records, answer))
+    Ok((records, response))
 }
 
 /// A request in the name of a broker counts only in that broker's present life.
-pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Refusal> {
-    let refuse = |message| Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
+pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Rejection> {
+    let reject = |message| Err(Rejection::new(ErrorCode::StaleBrokerEpoch, message));
     match context.image().broker(broker) {
-        None => refuse(format!("Broker {broker} is not registered.")),
+        None => reject(format!("Broker {broker} is not registered.")),
         Some(found) if found.epoch != epoch => {
-            refuse(format!("Stale broker epoch {epoch} for broker {broker}, expected {}.", found.epoch))
+            reject(format!("Stale broker epoch {epoch} for broker {broker}, expected {}.", found.epoch))
         }
         Some(_) => Ok(()),
     }
@@ -90,31 +90,37 @@ fn is_caught_up(context: &Context<'_>, request: &BrokerHeartbeatRequest) -> bool
     request.current_metadata_offset >= registered
 }
 
-fn transition(context: &Context<'_>, request: &BrokerHeartbeatRequest, is_caught_up: bool) -> (State, State) {
+fn transition(
+    context: &Context<'_>,
+    request: &BrokerHeartbeatRequest,
+    is_caught_up: bool,
+) -> (BrokerState, BrokerState) {
     let id = request.broker_id;
     let broker = context.image().broker(id);
-    let now = broker.map_or(State::Fenced, |broker| state_of(broker));
+    let now = broker.map_or(BrokerState::Fenced, |broker| state_of(broker));
     // Who began to stop comes back as another life or not at all.
     let may_serve = is_caught_up && broker.is_some_and(|broker| !broker.in_controlled_shutdown);
     let next = match now {
-        State::Fenced if request.want_shut_down => State::Stopped,
-        State::Fenced if !request.want_fence && may_serve => State::Serving,
-        State::Serving if request.want_shut_down && (request.want_fence || !leads(context, id)) => {
-            State::Stopped
+        BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
+        BrokerState::Fenced if !request.want_fence && may_serve => BrokerState::Unfenced,
+        BrokerState::Unfenced if request.want_shut_down && (request.want_fence || !leads(context, id)) => {
+            BrokerState::ShutdownNow
         }
-        State::Serving if request.want_fence => State::Fenced,
-        State::Serving if request.want_shut_down => State::Stopping,
-        State::Stopping if !leads(context, id) && is_known_to_all(context, id) => State::Stopped,
+        BrokerState::Unfenced if request.want_fence => BrokerState::Fenced,
+        BrokerState::Unfenced if request.want_shut_down => BrokerState::ControlledShutdown,
+        BrokerState::ControlledShutdown if !leads(context, id) && is_known_to_all(context, id) => {
+            BrokerState::ShutdownNow
+        }
         state => state,
     };
     (now, next)
 }
 
-fn state_of(broker: &BrokerRegistration) -> State {
+fn state_of(broker: &BrokerRegistration) -> BrokerState {
     match (broker.fenced, broker.in_controlled_shutdown) {
-        (true, _) => State::Fenced,
-        (false, true) => State::Stopping,
-        (false, false) => State::Serving,
+        (true, _) => BrokerState::Fenced,
+        (false, true) => BrokerState::ControlledShutdown,
+        (false, false) => BrokerState::Unfenced,
     }
 }
 
@@ -131,7 +137,7 @@ fn is_known_to_all(context: &Context<'_>, broker: i32) -> bool {
 }
 
 /// Takes it out of every ISR and closes it to clients.
-pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Refusal> {
+pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Rejection> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -141,7 +147,7 @@ pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec
     Ok(records)
 }
 
-fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Refusal> {
+fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Rejection> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -151,7 +157,10 @@ fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<Metadata
     Ok(records)
 }
 
-fn begin_stop(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Refusal> {
+fn begin_controlled_shutdown(
+    context: &mut Context<'_>,
+    broker: i32,
+) -> Result<Vec<MetadataRecord>, Rejection> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
@@ -171,7 +180,7 @@ pub(super) fn fail_directories(
     context: &mut Context<'_>,
     id: i32,
     failed: &[Uuid],
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, Rejection> {
     let image = context.image();
     let Some(broker) = image.broker(id) else { return Ok(Vec::new()) };
     let is_news = broker.log_dirs.iter().any(|directory| failed.contains(directory));
@@ -199,7 +208,7 @@ pub(super) fn fail_directories(
 fn cordon_directories(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
-) -> Result<Vec<MetadataRecord>, Refusal> {
+) -> Result<Vec<MetadataRecord>, Rejection> {
     use klamm_metadata::record::LEVEL_CORDONED_DIRECTORIES;
     let image = context.image();
     let (Some(cordoned), Some(broker)) = (&request.cordoned_log_dirs, image.broker(request.broker_id)) else {
@@ -226,25 +235,25 @@ pub(super) fn tick(context: &mut Context<'_>) -> Vec<MetadataRecord> {
     for broker in context.sessions.expired(context.builder.image(), context.elapsed_ms) {
         records.append(&mut fence_broker(context, broker).unwrap_or_default());
     }
-    records.append(&mut look_at_leaders(context));
+    records.append(&mut run_periodic_elections(context));
     records
 }
 
-fn look_at_leaders(context: &mut Context<'_>) -> Vec<MetadataRecord> {
+fn run_periodic_elections(context: &mut Context<'_>) -> Vec<MetadataRecord> {
     let settings = &context.config.cluster;
     let unclean_ms = settings.unclean_election_interval_ms;
     let interval_ms =
         if settings.rebalance_enable { settings.rebalance_interval_ms.min(unclean_ms) } else { unclean_ms };
     let next_ms = context.elapsed_ms.saturating_add(interval_ms.max(1));
-    match context.sessions.next_leaders_ms {
+    match context.sessions.next_election_check_ms {
         Some(due_ms) if due_ms <= context.elapsed_ms => {}
         Some(_) => return Vec::new(),
         None => {
-            context.sessions.next_leaders_ms = Some(next_ms);
+            context.sessions.next_election_check_ms = Some(next_ms);
             return Vec::new();
         }
     }
-    context.sessions.next_leaders_ms = Some(next_ms);
+    context.sessions.next_election_check_ms = Some(next_ms);
     let mut records = elect_uncleanly(context.image(), context.config);
     if context.apply(&records).is_err() {
         return Vec::new();
@@ -255,7 +264,7 @@ fn look_at_leaders(context: &mut Context<'_>) -> Vec<MetadataRecord> {
             records.append(&mut balanced);
         }
         if has_more {
-            context.sessions.next_leaders_ms = Some(context.elapsed_ms);
+            context.sessions.next_election_check_ms = Some(context.elapsed_ms);
         }
     }
     records
@@ -263,18 +272,18 @@ fn look_at_leaders(context: &mut Context<'_>) -> Vec<MetadataRecord> {
 
 /// A broker's connection was reset and nobody answers at its port: it is fenced at once, not after its session.
 pub(super) fn connection_lost(context: &mut Context<'_>, broker: i32) -> Decision<()> {
-    if context.sessions.is_resident(broker) {
-        return Decision { records: Vec::new(), answer: () };
+    if context.sessions.is_colocated(broker) {
+        return Decision { records: Vec::new(), response: () };
     }
     context.sessions.lose(broker);
     let is_serving = context.image().broker(broker).is_some_and(|broker| !broker.fenced);
     let records = if is_serving { fence_broker(context, broker).unwrap_or_default() } else { Vec::new() };
-    Decision { records, answer: () }
+    Decision { records, response: () }
 }
 
-impl Answer for BrokerHeartbeatResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.error_code = refusal.code.code();
+impl DecisionResponse for BrokerHeartbeatResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.error_code = rejection.code.code();
     }
 
     fn codes(&self) -> Vec<i16> {

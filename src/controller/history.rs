@@ -10,7 +10,7 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;
-use super::found::{Claimant, FoundMetadata};
+use super::preflight::{Claimant, FoundMetadata};
 use super::replay::io;
 
 /// The topics whose deletion is in the metadata log.

@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_registration_says_whose_the_directory_is() {
+    fn the_last_registration_identifies_the_implementation() {
         let random = Uuid::from_random_bytes([0xab; 16]);
         assert!(!is_adopted(&image(Some(mark(random, false))), 1));
         assert!(is_adopted(&image(Some(mark(random, true))), 1));

@@ -6,10 +6,10 @@ use klamm_metadata::{Authorization, Image, ImageBuilder, METADATA_VERSION, Metad
 use klamm_types::{Uuid, random};
 use tokio::sync::oneshot;
 
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::error::ControllerError;
 use super::heartbeats::tick;
-use super::mutations::Mutations;
+use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
 /// How many records stand in one batch, where they need not stand together.
@@ -24,76 +24,76 @@ pub(super) trait Job: Send {
     /// Decides, and keeps the answer.
     fn decide(&mut self, context: &mut Context<'_>) -> Vec<MetadataRecord>;
     /// Answers, with a refusal where the records could not be written.
-    fn answer(self: Box<Self>, failure: Option<&Refusal>);
+    fn respond(self: Box<Self>, failure: Option<&Rejection>);
 }
 
 /// A [`Job`] of one kind of request.
 pub(super) struct Pending<A, F> {
     decide: F,
-    answer: Option<A>,
+    response: Option<A>,
     reply: oneshot::Sender<A>,
 }
 
 impl<A, F> Pending<A, F> {
     pub(super) fn new(decide: F, reply: oneshot::Sender<A>) -> Self {
-        Self { decide, answer: None, reply }
+        Self { decide, response: None, reply }
     }
 
     /// One that nobody waits for.
-    pub(super) fn unasked(decide: F) -> Self {
+    pub(super) fn detached(decide: F) -> Self {
         Self::new(decide, oneshot::channel().0)
     }
 }
 
-impl<A: Answer, F: Fn(&mut Context<'_>) -> Decision<A> + Send> Job for Pending<A, F> {
+impl<A: DecisionResponse, F: Fn(&mut Context<'_>) -> Decision<A> + Send> Job for Pending<A, F> {
     fn decide(&mut self, context: &mut Context<'_>) -> Vec<MetadataRecord> {
-        let Decision { records, answer } = (self.decide)(context);
-        self.answer = Some(answer);
+        let Decision { records, response } = (self.decide)(context);
+        self.response = Some(response);
         records
     }
 
-    fn answer(self: Box<Self>, failure: Option<&Refusal>) {
-        let Some(mut answer) = self.answer else { return };
-        if let Some(refusal) = failure {
-            answer.refuse(refusal);
+    fn respond(self: Box<Self>, failure: Option<&Rejection>) {
+        let Some(mut response) = self.response else { return };
+        if let Some(rejection) = failure {
+            response.reject(rejection);
         }
         // Nobody may be waiting any more; what was decided stands.
-        let _ = self.reply.send(answer);
+        let _ = self.reply.send(response);
     }
 }
 
 /// What time decides; nobody waits for it.
 pub(super) fn due() -> Box<dyn Job> {
-    Box::new(Pending::unasked(|context: &mut Context<'_>| Decision { records: tick(context), answer: () }))
+    Box::new(Pending::detached(|context: &mut Context<'_>| Decision { records: tick(context), response: () }))
 }
 
 /// What decisions are taken with, besides the image.
-pub(super) struct Desk<'a> {
+pub(super) struct DecisionState<'a> {
     pub config: &'a BrokerConfig,
     pub static_config: &'a BrokerConfig,
     pub node_id: i32,
     pub cluster_id: &'a str,
     pub next_start: &'a mut usize,
     pub sessions: &'a mut BrokerSessions,
-    pub mutations: &'a mut Mutations,
+    pub mutations: &'a mut MutationQuotas,
     pub elapsed_ms: i64,
     /// The offset that the next record gets.
     pub next_offset: i64,
 }
 
-impl Desk<'_> {
+impl DecisionState<'_> {
     /// What the next decision looks at, which is built on `builder`.
     pub(super) fn context<'a>(
         &'a mut self,
         builder: &'a mut ImageBuilder,
-        draw_id: &'a mut dyn FnMut() -> Uuid,
+        generate_id: &'a mut dyn FnMut() -> Uuid,
     ) -> Context<'a> {
         Context {
             builder,
             config: self.config,
             static_config: self.static_config,
             node_id: self.node_id,
-            draw_id,
+            generate_id,
             next_start: self.next_start,
             sessions: self.sessions,
             mutations: self.mutations,
@@ -112,13 +112,13 @@ impl Desk<'_> {
 pub(super) fn decide_all(
     group: &mut [Box<dyn Job>],
     builder: &mut ImageBuilder,
-    desk: &mut Desk<'_>,
+    decision_state: &mut DecisionState<'_>,
     mut encode: impl FnMut(&[MetadataRecord], i16, &mut Vec<u8>) -> Result<(), ControllerError>,
 ) -> Result<Vec<Vec<u8>>, ControllerError> {
     let mut appends: Vec<Vec<u8>> = Vec::new();
     for job in group {
-        let records = job.decide(&mut desk.context(builder, &mut random::id));
-        desk.next_offset += records.len() as i64;
+        let records = job.decide(&mut decision_state.context(builder, &mut random::id));
+        decision_state.next_offset += records.len() as i64;
         let level = level_of(builder.image());
         for records in records.chunks(BATCH_RECORDS_MAX) {
             let mut batch = Vec::new();

@@ -22,7 +22,6 @@ pub mod envelope;
 mod error;
 mod features;
 mod forward;
-mod found;
 mod heartbeats;
 mod history;
 mod incarnation;
@@ -30,11 +29,13 @@ mod job;
 mod log_dirs;
 mod member;
 mod metadata_log;
+mod metrics;
 mod mutations;
+mod operation;
 mod partition_change;
 mod placement;
+mod preflight;
 mod producer_ids;
-mod question;
 pub mod quorum;
 mod quorum_state;
 mod reassignments;
@@ -43,7 +44,6 @@ mod replay;
 mod scram;
 mod sessions;
 mod snapshots;
-mod tally;
 mod term;
 #[cfg(test)]
 mod tests;
@@ -58,14 +58,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 
-use any_request::{AnyAnswer, AnyRequest};
+use any_request::{AnyRequest, AnyResponse};
 pub use brokers::supported as supported_features;
-pub use decision::Refusal;
-use decision::{Answer, Context, Needs};
+pub use decision::Rejection;
+use decision::{Context, DecisionResponse, RequiredAcl};
 use envelope::Client;
 pub use error::ControllerError;
 use forward::Channel;
-pub use found::{Claimant, FoundMetadata};
 pub use history::RemovedTopics;
 pub use incarnation::mark as mark_incarnation;
 use job::Pending;
@@ -127,11 +126,12 @@ use klamm_security::authorization::Operation;
 use klamm_storage::LogDirContext;
 use klamm_types::{Clock, Uuid, duration_of_ms, random};
 pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
-use mutations::Mutations;
+pub use metrics::ControllerMetrics;
+use mutations::MutationQuotas;
+pub use operation::{Decided, Question, Reply};
 use parking_lot::Mutex;
-pub use question::{Decided, Question, Reply};
+pub use preflight::{Claimant, FoundMetadata};
 use sessions::BrokerSessions;
-pub use tally::Tally;
 pub use term::{Around, Term};
 use thread::{Command, ControllerThread, Shared};
 use tokio::sync::{oneshot, watch};
@@ -238,7 +238,7 @@ impl Controller {
 
     /// What this node has done for the metadata log.
     #[must_use]
-    pub fn tally(&self) -> &Tally {
+    pub fn tally(&self) -> &ControllerMetrics {
         &self.shared.tally
     }
 
@@ -273,22 +273,22 @@ impl Controller {
 
     /// Creates topics; each is answered by itself.
     pub async fn create_topics(&self, request: CreateTopicsRequest) -> CreateTopicsResponse {
-        self.ask(request, Needs::Names, topics::create).await
+        self.submit(request, RequiredAcl::PerResource, topics::create).await
     }
 
     /// Deletes topics by name or by id; each is answered by itself.
     pub async fn delete_topics(&self, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
-        self.ask(request, Needs::Names, topic_changes::delete).await
+        self.submit(request, RequiredAcl::PerResource, topic_changes::delete).await
     }
 
     /// Adds partitions; each topic is answered by itself.
     pub async fn create_partitions(&self, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
-        self.ask(request, Needs::Names, topic_changes::create_partitions).await
+        self.submit(request, RequiredAcl::PerResource, topic_changes::create_partitions).await
     }
 
     /// Replaces the settings of resources; each is answered by itself.
     pub async fn alter_configs(&self, request: AlterConfigsRequest) -> AlterConfigsResponse {
-        self.ask(request, Needs::Names, configs::alter).await
+        self.submit(request, RequiredAcl::PerResource, configs::alter).await
     }
 
     /// Changes settings of resources; each is answered by itself.
@@ -296,17 +296,17 @@ impl Controller {
         &self,
         request: IncrementalAlterConfigsRequest,
     ) -> IncrementalAlterConfigsResponse {
-        self.ask(request, Needs::Names, configs::alter_incrementally).await
+        self.submit(request, RequiredAcl::PerResource, configs::alter_incrementally).await
     }
 
     /// Adds access control entries; each is answered by itself.
     pub async fn create_acls(&self, request: CreateAclsRequest) -> CreateAclsResponse {
-        self.ask(request, Needs::Names, acls::create).await
+        self.submit(request, RequiredAcl::PerResource, acls::create).await
     }
 
     /// Removes access control entries; each filter is answered by itself.
     pub async fn delete_acls(&self, request: DeleteAclsRequest) -> DeleteAclsResponse {
-        self.ask(request, Needs::Names, acls::delete).await
+        self.submit(request, RequiredAcl::PerResource, acls::delete).await
     }
 
     /// Gives users passwords, and takes them away; each user is answered by itself.
@@ -314,7 +314,7 @@ impl Controller {
         &self,
         request: AlterUserScramCredentialsRequest,
     ) -> AlterUserScramCredentialsResponse {
-        self.ask(request, Needs::Names, scram::alter).await
+        self.submit(request, RequiredAcl::PerResource, scram::alter).await
     }
 
     /// Makes a delegation token.
@@ -322,7 +322,7 @@ impl Controller {
         &self,
         request: CreateDelegationTokenRequest,
     ) -> CreateDelegationTokenResponse {
-        self.ask_about_tokens(request, tokens::create).await
+        self.submit_token_request(request, tokens::create).await
     }
 
     /// Has a delegation token live longer.
@@ -330,7 +330,7 @@ impl Controller {
         &self,
         request: RenewDelegationTokenRequest,
     ) -> RenewDelegationTokenResponse {
-        self.ask_about_tokens(request, tokens::renew).await
+        self.submit_token_request(request, tokens::renew).await
     }
 
     /// Ends a delegation token, at once or later.
@@ -338,7 +338,7 @@ impl Controller {
         &self,
         request: ExpireDelegationTokenRequest,
     ) -> ExpireDelegationTokenResponse {
-        self.ask_about_tokens(request, tokens::expire).await
+        self.submit_token_request(request, tokens::expire).await
     }
 
     /// Removes delegation tokens that have expired, from time to time, while this node is the active controller. Ends at
@@ -349,7 +349,7 @@ impl Controller {
             let clock = Arc::clone(self.channel.clock());
             clock.wait(duration_of_ms(settings.expiry_check_interval_ms)).await;
             let job = move |context: &mut Context<'_>| tokens::remove_expired(context, clock.now_ms());
-            self.send(Command::Decide(Box::new(Pending::unasked(job))));
+            self.send(Command::Decide(Box::new(Pending::detached(job))));
         }
     }
 
@@ -361,7 +361,7 @@ impl Controller {
 
     /// Changes the quotas of users, clients and addresses; each entity is answered by itself.
     pub async fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
-        self.ask(request, Needs::Names, client_quotas::alter).await
+        self.submit(request, RequiredAcl::PerResource, client_quotas::alter).await
     }
 
     /// A block of producer ids that nobody has been given.
@@ -369,12 +369,13 @@ impl Controller {
         &self,
         request: AllocateProducerIdsRequest,
     ) -> AllocateProducerIdsResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), producer_ids::allocate).await
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), producer_ids::allocate).await
     }
 
     /// Registers a broker: its life in the cluster begins, closed to clients.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), registrations::register_broker).await
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), registrations::register_broker)
+            .await
     }
 
     /// Registers a controller.
@@ -382,12 +383,17 @@ impl Controller {
         &self,
         request: ControllerRegistrationRequest,
     ) -> ControllerRegistrationResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), registrations::register_controller).await
+        self.submit(
+            request,
+            RequiredAcl::Cluster(Operation::ClusterAction),
+            registrations::register_controller,
+        )
+        .await
     }
 
     /// Forgets a broker.
     pub async fn unregister_broker(&self, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
-        self.ask(request, Needs::Cluster(Operation::Alter), registrations::unregister_broker).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), registrations::unregister_broker).await
     }
 
     /// Forgets a controller.
@@ -395,12 +401,13 @@ impl Controller {
         &self,
         request: UnregisterControllerRequest,
     ) -> UnregisterControllerResponse {
-        self.ask(request, Needs::Cluster(Operation::Alter), registrations::unregister_controller).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), registrations::unregister_controller)
+            .await
     }
 
     /// Takes note that a broker lives, and of what it wants.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), heartbeats::heartbeat).await
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), heartbeats::heartbeat).await
     }
 
     /// Closes a broker to clients at once: its connection was reset and nobody answers at its port.
@@ -412,12 +419,13 @@ impl Controller {
 
     /// Changes who is in sync, as the leader says.
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), alter_partition::alter_partition).await
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), alter_partition::alter_partition)
+            .await
     }
 
     /// Elects leaders.
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
-        self.ask(request, Needs::Cluster(Operation::Alter), elect_leaders::elect_leaders).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), elect_leaders::elect_leaders).await
     }
 
     /// Begins, changes or cancels moves of replicas to other brokers.
@@ -425,7 +433,7 @@ impl Controller {
         &self,
         request: AlterPartitionReassignmentsRequest,
     ) -> AlterPartitionReassignmentsResponse {
-        self.ask(request, Needs::Cluster(Operation::Alter), reassignments::alter).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), reassignments::alter).await
     }
 
     /// The moves of replicas that are on their way.
@@ -433,7 +441,7 @@ impl Controller {
         &self,
         request: ListPartitionReassignmentsRequest,
     ) -> ListPartitionReassignmentsResponse {
-        self.ask(request, Needs::Cluster(Operation::Describe), reassignments::list).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Describe), reassignments::list).await
     }
 
     /// Changes the levels of features.
@@ -442,7 +450,7 @@ impl Controller {
         let decide = move |context: &mut Context<'_>, request: &UpdateFeaturesRequest| {
             features::update(context, request, shared.kraft_version.load(Ordering::Relaxed))
         };
-        self.ask(request, Needs::Cluster(Operation::Alter), decide).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), decide).await
     }
 
     /// Notes which directories of a broker hold its replicas.
@@ -450,7 +458,7 @@ impl Controller {
         &self,
         request: AssignReplicasToDirsRequest,
     ) -> AssignReplicasToDirsResponse {
-        self.ask(request, Needs::Cluster(Operation::ClusterAction), log_dirs::assign).await
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), log_dirs::assign).await
     }
 
     /// Notes which directories hold this broker's replicas.
@@ -496,7 +504,7 @@ impl Controller {
     }
 
     /// The answer that refuses everything: decided as ever, and then not done.
-    fn refuse(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyAnswer {
+    fn reject(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyResponse {
         let mut builder = self.image().builder();
         let config = self.broker_config();
         let mut context = Context {
@@ -504,10 +512,10 @@ impl Controller {
             config: &config,
             static_config: &self.config,
             node_id: self.node_id,
-            draw_id: &mut random::id,
+            generate_id: &mut random::id,
             next_start: &mut 0,
             sessions: &mut BrokerSessions::default(),
-            mutations: &mut Mutations::default(),
+            mutations: &mut MutationQuotas::default(),
             elapsed_ms: 0,
             next_offset: self.image().end_offset().0,
             cluster_id: &self.cluster_id,
@@ -515,8 +523,8 @@ impl Controller {
             client: None,
             throttle_time_ms: 0,
         };
-        let mut answer = (request.decide)(&mut context).answer;
-        answer.refuse(&Refusal::new(code, why));
-        answer
+        let mut response = (request.decide)(&mut context).response;
+        response.reject(&Rejection::new(code, why));
+        response
     }
 }

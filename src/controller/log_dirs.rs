@@ -11,12 +11,12 @@ use klamm_protocol::messages::assign_replicas_to_dirs_request::{
     AssignReplicasToDirsRequest, DirectoryData, PartitionData, TopicData,
 };
 use klamm_protocol::messages::assign_replicas_to_dirs_response::{
-    AssignReplicasToDirsResponse, DirectoryData as DirectoryAnswer, PartitionData as PartitionAnswer,
-    TopicData as TopicAnswer,
+    AssignReplicasToDirsResponse, DirectoryData as DirectoryResponse, PartitionData as PartitionResponse,
+    TopicData as TopicResponse,
 };
 use klamm_types::Uuid;
 
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::leave_where;
 use super::heartbeats::{check_epoch, fail_directories};
 use super::partition_change::{Election, PartitionChange};
@@ -58,29 +58,29 @@ pub(super) fn assign(
     context: &mut Context<'_>,
     request: &AssignReplicasToDirsRequest,
 ) -> Decision<AssignReplicasToDirsResponse> {
-    let mut answer = AssignReplicasToDirsResponse::default();
-    if let Err(refusal) = check_assign(context, request) {
-        answer.refuse(&refusal);
-        return Decision { records: Vec::new(), answer };
+    let mut response = AssignReplicasToDirsResponse::default();
+    if let Err(rejection) = check_assign(context, request) {
+        response.reject(&rejection);
+        return Decision { records: Vec::new(), response };
     }
     let mut records = Vec::new();
     for directory in &request.directories {
         let topics = directory.topics.iter();
-        answer.directories.push(DirectoryAnswer {
+        response.directories.push(DirectoryResponse {
             id: directory.id,
             topics: topics
                 .map(|topic| assign_topic(context, request.broker_id, directory, topic, &mut records))
                 .collect(),
-            ..DirectoryAnswer::default()
+            ..DirectoryResponse::default()
         });
     }
-    Decision { records, answer }
+    Decision { records, response }
 }
 
-fn check_assign(context: &Context<'_>, request: &AssignReplicasToDirsRequest) -> Result<(), Refusal> {
+fn check_assign(context: &Context<'_>, request: &AssignReplicasToDirsRequest) -> Result<(), Rejection> {
     if context.image().feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
         let message = "This metadata.version does not track log directories.";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+        return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
     }
     check_epoch(context, request.broker_id, request.broker_epoch)
 }
@@ -91,16 +91,20 @@ fn assign_topic(
     directory: &DirectoryData,
     topic: &TopicData,
     records: &mut Vec<MetadataRecord>,
-) -> TopicAnswer {
-    let mut answer = TopicAnswer { topic_id: topic.topic_id, ..TopicAnswer::default() };
-    for asked in &topic.partitions {
-        let outcome = assign_one(context, broker, directory.id, topic.topic_id, asked.partition_index);
+) -> TopicResponse {
+    let mut response = TopicResponse { topic_id: topic.topic_id, ..TopicResponse::default() };
+    for requested in &topic.partitions {
+        let outcome = assign_one(context, broker, directory.id, topic.topic_id, requested.partition_index);
         let error_code = outcome.as_ref().err().map_or(0, |code| code.code());
         records.extend(outcome.ok().flatten());
-        let partition_index = asked.partition_index;
-        answer.partitions.push(PartitionAnswer { partition_index, error_code, ..PartitionAnswer::default() });
+        let partition_index = requested.partition_index;
+        response.partitions.push(PartitionResponse {
+            partition_index,
+            error_code,
+            ..PartitionResponse::default()
+        });
     }
-    answer
+    response
 }
 
 fn assign_one(
@@ -127,7 +131,7 @@ fn assign_one(
     }
     let record = change.build();
     if let Some(record) = &record {
-        context.apply(std::slice::from_ref(record)).map_err(|refusal| refusal.code)?;
+        context.apply(std::slice::from_ref(record)).map_err(|rejection| rejection.code)?;
     }
     Ok(record)
 }
@@ -137,8 +141,8 @@ fn assign_one(
 pub(super) fn fail(context: &mut Context<'_>, failed: &BTreeSet<Uuid>) -> Decision<Noted> {
     let failed: Vec<Uuid> = failed.iter().copied().collect();
     match fail_directories(context, context.node_id, &failed) {
-        Ok(records) => Decision { records, answer: Ok(()) },
-        Err(refusal) => Decision { records: Vec::new(), answer: Err(refusal.code) },
+        Ok(records) => Decision { records, response: Ok(()) },
+        Err(rejection) => Decision { records: Vec::new(), response: Err(rejection.code) },
     }
 }
 
@@ -155,9 +159,9 @@ pub(super) fn stop_leading(
     })
 }
 
-impl Answer for AssignReplicasToDirsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.error_code = refusal.code.code();
+impl DecisionResponse for AssignReplicasToDirsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.error_code = rejection.code.code();
         self.directories.clear();
     }
 
@@ -169,8 +173,8 @@ impl Answer for AssignReplicasToDirsResponse {
 /// Whether it was noted.
 pub(super) type Noted = Result<(), ErrorCode>;
 
-impl Answer for Noted {
-    fn refuse(&mut self, refusal: &Refusal) {
-        *self = Err(refusal.code);
+impl DecisionResponse for Noted {
+    fn reject(&mut self, rejection: &Rejection) {
+        *self = Err(rejection.code);
     }
 }

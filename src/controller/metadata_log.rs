@@ -21,7 +21,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::feature_records;
 use super::error::ControllerError;
-use super::found::Claimant;
+use super::preflight::Claimant;
 use super::replay::{Replayed, io};
 use super::snapshots::{SnapshotJob, SnapshotLimits, Snapshots};
 
@@ -40,7 +40,7 @@ pub(super) struct MetadataLog {
 }
 
 /// Where the metadata is and whose it is.
-pub(super) struct Home<'a> {
+pub(super) struct MetadataDir<'a> {
     pub home: &'a LogDirContext,
     /// Whose it is, found fit to have it.
     pub claimant: &'a Claimant,
@@ -50,7 +50,7 @@ pub(super) struct Home<'a> {
     pub now_ms: i64,
 }
 
-impl Home<'_> {
+impl MetadataDir<'_> {
     fn disk(&self) -> &dyn Disk {
         &*self.home.disk
     }
@@ -140,8 +140,8 @@ impl MetadataLog {
     }
 
     /// Whether what no snapshot holds asks for one, where the last began `age_ms` ago.
-    pub(super) fn asks_for_snapshot(&self, age_ms: i64) -> bool {
-        self.snapshots.limits.asks_for_one(self.bytes_since_snapshot, age_ms)
+    pub(super) fn is_snapshot_due(&self, age_ms: i64) -> bool {
+        self.snapshots.limits.is_snapshot_due(self.bytes_since_snapshot, age_ms)
     }
 
     /// A snapshot of `image`, which is all that was agreed on, by these voters.

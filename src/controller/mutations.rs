@@ -10,19 +10,19 @@ use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_security::quotas::{Bucket, Limits, Quota, QuotaUsage, Refill, Settings};
 use klamm_types::RateWindow;
 
-use super::decision::{Context, Refusal};
+use super::decision::{Context, Rejection};
 use super::envelope::Client;
 
 /// What clients have left of their quotas.
 #[derive(Debug, Default)]
-pub(super) struct Mutations {
+pub(super) struct MutationQuotas {
     limits: Limits,
     /// What the limits were made from.
     settings: Arc<Settings>,
     buckets: QuotaUsage<Bucket>,
 }
 
-impl Mutations {
+impl MutationQuotas {
     /// Takes over what the cluster has agreed on. What was used until now stays used.
     fn follow(&mut self, image: &Image) {
         if !Arc::ptr_eq(&self.settings, image.client_quotas()) {
@@ -70,7 +70,7 @@ fn is_strict(client: &Client) -> bool {
 impl Context<'_> {
     /// Charges whoever asks for partitions that are to be created or deleted, after everything else about them was found
     /// to be right.
-    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Refusal> {
+    pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Rejection> {
         let Some(client) = &self.client else { return Ok(()) };
         self.mutations.follow(self.builder.image());
         let window = self.static_config.quota_windows.controller;
@@ -83,6 +83,6 @@ impl Context<'_> {
             "The quota {} is exceeded: try again in {excess_ms} ms.",
             Quota::ControllerMutationRate.name()
         );
-        Err(Refusal::new(ErrorCode::ThrottlingQuotaExceeded, message))
+        Err(Rejection::new(ErrorCode::ThrottlingQuotaExceeded, message))
     }
 }

@@ -44,7 +44,7 @@ pub(super) struct PartitionChange<'a> {
     topic_id: Uuid,
     partition_id: i32,
     image: &'a Image,
-    tracks_eligible: bool,
+    is_elr_enabled: bool,
     min_isr: usize,
     pub(super) election: Election,
     /// It may lead though the image has it fenced still.
@@ -64,7 +64,7 @@ pub(super) struct PartitionChange<'a> {
 }
 
 /// Whether replicas that may lead are kept track of.
-pub(super) fn tracks_eligible(image: &Image) -> bool {
+pub(super) fn is_elr_enabled(image: &Image) -> bool {
     image.feature("eligible.leader.replicas.version") > 0
         && image.feature(METADATA_VERSION) >= LEVEL_ELIGIBLE_REPLICAS
 }
@@ -102,7 +102,7 @@ impl<'a> PartitionChange<'a> {
             topic_id: topic.id,
             partition_id,
             image,
-            tracks_eligible: tracks_eligible(image),
+            is_elr_enabled: is_elr_enabled(image),
             min_isr: min_isr(image, config, topic),
             election: if is_unclean { Election::Unclean } else { Election::Online },
             arriving: None,
@@ -126,7 +126,7 @@ impl<'a> PartitionChange<'a> {
             ..PartitionChangeRecord::default()
         };
         self.complete_reassignment();
-        self.keep_track_of_eligible();
+        self.update_elr();
         self.elect(&mut change);
         let loses_replicas = self.partition.replicas.iter().any(|it| !self.replicas.contains(it));
         self.begin_epoch_if(loses_replicas, &mut change);
@@ -165,8 +165,8 @@ impl<'a> PartitionChange<'a> {
 
     /// Who leaves the ISR while too few are left keeps what was committed, since nothing is committed without
     /// `min.insync.replicas` of them.
-    fn keep_track_of_eligible(&mut self) {
-        if !self.tracks_eligible {
+    fn update_elr(&mut self) {
+        if !self.is_elr_enabled {
             return;
         }
         if self.isr.len() >= self.min_isr {
@@ -217,13 +217,13 @@ impl<'a> PartitionChange<'a> {
     }
 
     fn may_lead_cleanly(&self, replica: i32) -> bool {
-        let from_eligible = self.isr.is_empty() && self.tracks_eligible && self.eligible.contains(&replica);
+        let from_eligible = self.isr.is_empty() && self.is_elr_enabled && self.eligible.contains(&replica);
         (self.isr.contains(&replica) || from_eligible) && self.is_up(replica)
     }
 
     /// With nobody in sync or eligible, the last one that led has as much as anybody, once it is back.
     fn last_known_leader(&self) -> Option<i32> {
-        let nobody = self.tracks_eligible && self.isr.is_empty() && self.eligible.is_empty();
+        let nobody = self.is_elr_enabled && self.isr.is_empty() && self.eligible.is_empty();
         match self.partition.last_known_elr[..] {
             [last] if nobody && self.replicas.contains(&last) && self.is_up(last) => Some(last),
             _ => None,
@@ -251,14 +251,14 @@ impl<'a> PartitionChange<'a> {
 
     fn set_in_sync(&mut self, change: &mut PartitionChangeRecord) {
         let was_unclean = change.isr.is_some();
-        if was_unclean || !self.tracks_eligible {
+        if was_unclean || !self.is_elr_enabled {
             self.eligible.clear();
         }
         if self.eligible != self.partition.eligible_leader_replicas {
             change.eligible_leader_replicas = Some(self.eligible.clone());
         }
         // Where nobody is eligible beside them, the last one in sync stays in sync.
-        let may_change = !self.isr.is_empty() || self.tracks_eligible;
+        let may_change = !self.isr.is_empty() || self.is_elr_enabled;
         if !was_unclean && may_change && self.isr != self.partition.isr {
             change.isr = Some(self.isr.clone());
         }
@@ -267,7 +267,7 @@ impl<'a> PartitionChange<'a> {
     /// Who led when the last replica left the ISR is noted until somebody leads again, or it is no replica any more: as
     /// one that is added later it begins with nothing.
     fn set_last_leader(&self, change: &mut PartitionChangeRecord) {
-        if !self.tracks_eligible {
+        if !self.is_elr_enabled {
             return;
         }
         let last = &self.partition.last_known_elr;

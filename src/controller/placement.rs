@@ -14,7 +14,7 @@ use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
 use klamm_types::Uuid;
 
-use super::decision::Refusal;
+use super::decision::Rejection;
 
 /// Registered, unfenced, and not on its way down.
 pub(super) fn is_active(image: &Image, broker: i32) -> bool {
@@ -66,18 +66,18 @@ pub(super) fn place(
     partitions: usize,
     replication_factor: usize,
     start: &mut usize,
-) -> Result<Vec<Vec<i32>>, Refusal> {
+) -> Result<Vec<Vec<i32>>, Rejection> {
     let racks = racks(image);
     let brokers: usize = racks.iter().map(|rack| rack.serving.len() + rack.fenced.len()).sum();
-    let refuse = |why: String| {
+    let reject = |why: String| {
         let message = format!("Unable to replicate the partition {replication_factor} time(s): {why}");
-        Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
+        Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
     };
     if replication_factor > brokers {
-        return refuse(format!("{brokers} broker(s) are registered and available."));
+        return reject(format!("{brokers} broker(s) are registered and available."));
     }
     if racks.iter().all(|rack| rack.serving.is_empty()) {
-        return refuse("all brokers are fenced.".to_owned());
+        return reject("all brokers are fenced.".to_owned());
     }
     let first = *start;
     *start = start.wrapping_add(partitions) % TURNS;
@@ -128,18 +128,18 @@ pub(super) fn check_manual(
     partition: i32,
     replicas: &[i32],
     factor: Option<usize>,
-) -> Result<(), Refusal> {
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+) -> Result<(), Rejection> {
+    let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
     check_replicas(image, replicas)?;
     if let Some(factor) = factor.filter(|factor| *factor != replicas.len()) {
-        return refuse(format!(
+        return reject(format!(
             "The manual partition assignment includes a partition with {} replica(s), but the others have \
              {factor}.",
             replicas.len()
         ));
     }
     if !replicas.iter().any(|replica| is_active(image, *replica)) {
-        return refuse(format!(
+        return reject(format!(
             "All brokers specified in the manual partition assignment for partition {partition} are fenced or in \
              controlled shutdown."
         ));
@@ -148,19 +148,19 @@ pub(super) fn check_manual(
 }
 
 /// Checks that replicas are registered brokers, each once, and at least one.
-pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Refusal> {
-    let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Rejection> {
+    let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
-        return refuse("The manual partition assignment includes an empty replica list.".to_owned());
+        return reject("The manual partition assignment includes an empty replica list.".to_owned());
     }
     for (index, replica) in replicas.iter().enumerate() {
         if image.broker(*replica).is_none() {
-            return refuse(format!(
+            return reject(format!(
                 "The manual partition assignment includes broker {replica}, but no such broker is registered."
             ));
         }
         if replicas[..index].contains(replica) {
-            return refuse(format!(
+            return reject(format!(
                 "The manual partition assignment includes the broker {replica} more than once."
             ));
         }

@@ -6,7 +6,7 @@ use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIds
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 
-use super::decision::{Answer, Context, Decision, Refusal};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::heartbeats::check_epoch;
 
 /// How many ids are in a block.
@@ -17,29 +17,29 @@ pub(super) fn allocate(
     context: &mut Context<'_>,
     request: &AllocateProducerIdsRequest,
 ) -> Decision<AllocateProducerIdsResponse> {
-    let mut answer = AllocateProducerIdsResponse::default();
+    let mut response = AllocateProducerIdsResponse::default();
     let records = match next_block(context, request) {
         Ok((first, record)) => {
-            (answer.producer_id_start, answer.producer_id_len) = (first, BLOCK_SIZE);
+            (response.producer_id_start, response.producer_id_len) = (first, BLOCK_SIZE);
             vec![record]
         }
-        Err(refusal) => {
-            answer.refuse(&refusal);
+        Err(rejection) => {
+            response.reject(&rejection);
             Vec::new()
         }
     };
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn next_block(
     context: &mut Context<'_>,
     request: &AllocateProducerIdsRequest,
-) -> Result<(i64, MetadataRecord), Refusal> {
+) -> Result<(i64, MetadataRecord), Rejection> {
     check_epoch(context, request.broker_id, request.broker_epoch)?;
     let first = context.image().next_producer_id();
-    let next_producer_id = first
-        .checked_add(i64::from(BLOCK_SIZE))
-        .ok_or_else(|| Refusal::new(ErrorCode::UnknownServerError, "The producer id space is exhausted."))?;
+    let next_producer_id = first.checked_add(i64::from(BLOCK_SIZE)).ok_or_else(|| {
+        Rejection::new(ErrorCode::UnknownServerError, "The producer id space is exhausted.")
+    })?;
     let record = MetadataRecord::from(ProducerIdsRecord {
         broker_id: request.broker_id,
         broker_epoch: request.broker_epoch,
@@ -50,9 +50,9 @@ fn next_block(
     Ok((first, record))
 }
 
-impl Answer for AllocateProducerIdsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        self.error_code = refusal.code.code();
+impl DecisionResponse for AllocateProducerIdsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        self.error_code = rejection.code.code();
     }
 
     fn codes(&self) -> Vec<i16> {

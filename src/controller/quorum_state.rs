@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_forms_are_kafkas_to_the_letter() {
+    fn both_versions_match_kafka_byte_for_byte() {
         let dynamic = r#"{"leaderId":1,"leaderEpoch":1,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}"#;
         let fixed = r#"{"clusterId":"","leaderId":1,"leaderEpoch":7,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"#;
         for text in [dynamic, fixed] {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_is_none_is_refused() {
+    fn a_malformed_file_is_rejected() {
         for (text, word) in [
             ("", "JSON"),
             ("{}", "data_version"),

@@ -21,8 +21,8 @@ use klamm_protocol::messages::list_partition_reassignments_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::decision::{Answer, Context, Decision, Refusal};
-use super::partition_change::{Election, PartitionChange, may_elect_uncleanly, tracks_eligible};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
 use super::placement::check_replicas;
 
 /// Decides on a whole request; each partition is answered by itself.
@@ -36,41 +36,44 @@ pub(super) fn alter(
     for topic in &request.topics {
         let mut response =
             ReassignableTopicResponse { name: topic.name.clone(), ..ReassignableTopicResponse::default() };
-        for asked in &topic.partitions {
+        for requested in &topic.partitions {
             let mut partition = ReassignablePartitionResponse {
-                partition_index: asked.partition_index,
+                partition_index: requested.partition_index,
                 ..ReassignablePartitionResponse::default()
             };
-            match alter_one(context, &topic.name, asked, may_change_factor) {
+            match alter_one(context, &topic.name, requested, may_change_factor) {
                 Ok(record) => records.extend(record),
-                Err(refusal) => (partition.error_code, partition.error_message) = refusal.fields(),
+                Err(rejection) => (partition.error_code, partition.error_message) = rejection.fields(),
             }
             response.partitions.push(partition);
         }
         responses.push(response);
     }
-    let answer = AlterPartitionReassignmentsResponse {
+    let response = AlterPartitionReassignmentsResponse {
         allow_replication_factor_change: may_change_factor,
         responses,
         ..AlterPartitionReassignmentsResponse::default()
     };
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn alter_one(
     context: &mut Context<'_>,
     name: &str,
-    asked: &ReassignablePartition,
+    requested: &ReassignablePartition,
     may_change_factor: bool,
-) -> Result<Option<MetadataRecord>, Refusal> {
-    let index = asked.partition_index;
+) -> Result<Option<MetadataRecord>, Rejection> {
+    let index = requested.partition_index;
     let unknown = || {
-        Refusal::new(ErrorCode::UnknownTopicOrPartition, format!("Partition {name}-{index} does not exist."))
+        Rejection::new(
+            ErrorCode::UnknownTopicOrPartition,
+            format!("Partition {name}-{index} does not exist."),
+        )
     };
     let topic = context.image().topic(name).cloned().ok_or_else(unknown)?;
     let partition = topic.partitions.get(&index).ok_or_else(unknown)?;
     let mut change = PartitionChange::new(context.image(), context.config, &topic, index, partition);
-    match &asked.replicas {
+    match &requested.replicas {
         None => cancel(context, &topic, index, partition, &mut change)?,
         Some(target) => {
             check_replicas(context.image(), target)?;
@@ -89,7 +92,7 @@ fn check_factor(
     partition: &PartitionRegistration,
     target: &[i32],
     may_change_factor: bool,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     let factor = partition.replicas.iter().filter(|it| !partition.removing_replicas.contains(it)).count();
     if may_change_factor || target.len() == factor {
         return Ok(());
@@ -98,7 +101,7 @@ fn check_factor(
         "The replication factor would change from {factor} to {}, which the request does not allow.",
         target.len()
     );
-    Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
+    Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
 }
 
 /// The target first, so that its first replica is the preferred leader from now on.
@@ -125,10 +128,10 @@ fn cancel(
     index: i32,
     partition: &PartitionRegistration,
     change: &mut PartitionChange<'_>,
-) -> Result<(), Refusal> {
+) -> Result<(), Rejection> {
     if !is_moving(partition) {
         let code = ErrorCode::NoReassignmentInProgress;
-        return Err(Refusal::new(code, code.message()));
+        return Err(Rejection::new(code, code.message()));
     }
     change.replicas = original_replicas(partition);
     change.isr.retain(|replica| !partition.adding_replicas.contains(replica));
@@ -144,10 +147,10 @@ fn cancel(
                 unclean.leader.election.enable is off.",
                 topic.name
             );
-            return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
         }
         // An election takes whoever is up. Where eligible replicas are not kept track of, somebody is always in sync.
-        if !tracks_eligible(context.image()) {
+        if !is_elr_enabled(context.image()) {
             change.isr.extend(first);
         }
     }
@@ -159,7 +162,7 @@ pub(super) fn list(
     context: &mut Context<'_>,
     request: &ListPartitionReassignmentsRequest,
 ) -> Decision<ListPartitionReassignmentsResponse> {
-    Decision { records: Vec::new(), answer: listed(context.image(), request) }
+    Decision { records: Vec::new(), response: listed(context.image(), request) }
 }
 
 fn listed(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
@@ -199,11 +202,11 @@ fn ongoing(partition_index: i32, partition: &PartitionRegistration) -> OngoingPa
     }
 }
 
-impl Answer for AlterPartitionReassignmentsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for AlterPartitionReassignmentsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
         for partition in self.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-            (partition.error_code, partition.error_message) = refusal.fields();
+            (partition.error_code, partition.error_message) = rejection.fields();
         }
     }
 
@@ -212,9 +215,9 @@ impl Answer for AlterPartitionReassignmentsResponse {
     }
 }
 
-impl Answer for ListPartitionReassignmentsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for ListPartitionReassignmentsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
     }
 
     fn codes(&self) -> Vec<i16> {

@@ -27,8 +27,8 @@ use klamm_protocol::messages::unregister_controller_record::UnregisterController
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::unregister_controller_response::UnregisterControllerResponse;
 
-use super::decision::{Answer, Context, Decision, Refusal};
-use super::elections::{leave, leave_where, stop_uncleanly};
+use super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::elections::{handle_unclean_shutdown, leave, leave_where};
 
 /// The security protocols that a listener may speak: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL.
 const SECURITY_PROTOCOLS: std::ops::RangeInclusive<i16> = 0..=3;
@@ -43,24 +43,24 @@ pub(super) fn register_broker(
     context: &mut Context<'_>,
     request: &BrokerRegistrationRequest,
 ) -> Decision<BrokerRegistrationResponse> {
-    let mut answer = BrokerRegistrationResponse::default();
+    let mut response = BrokerRegistrationResponse::default();
     let records = match register(context, request) {
         Ok((records, epoch)) => {
-            answer.broker_epoch = epoch;
+            response.broker_epoch = epoch;
             records
         }
-        Err(refusal) => {
-            answer.refuse(&refusal);
+        Err(rejection) => {
+            response.reject(&rejection);
             Vec::new()
         }
     };
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn register(
     context: &mut Context<'_>,
     request: &BrokerRegistrationRequest,
-) -> Result<(Vec<MetadataRecord>, i64), Refusal> {
+) -> Result<(Vec<MetadataRecord>, i64), Rejection> {
     let id = request.broker_id;
     check(context, request)?;
     let existing = context.image().broker(id).cloned();
@@ -74,7 +74,7 @@ fn register(
     } else {
         let was_clean = existing.as_ref().is_some_and(|it| it.epoch == request.previous_broker_epoch);
         let tracks = context.image().feature(METADATA_VERSION) >= LEVEL_ELIGIBLE_REPLICAS;
-        let end = if tracks && !was_clean { stop_uncleanly } else { leave };
+        let end = if tracks && !was_clean { handle_unclean_shutdown } else { leave };
         records = end(context.image(), context.config, id);
         record.broker_epoch = context.next_offset + records.len() as i64;
     }
@@ -89,10 +89,10 @@ fn register(
     Ok((records, epoch))
 }
 
-fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
-    let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
+    let invalid = |message: String| Err(Rejection::new(ErrorCode::InvalidRegistration, message));
     if *request.cluster_id != *context.cluster_id {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::InconsistentClusterId,
             format!("Expected cluster id {}, but got {}.", context.cluster_id, request.cluster_id.as_str()),
         ));
@@ -106,19 +106,19 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
         return invalid(format!("Unknown security protocol {}.", other.security_protocol));
     }
     check_size(request)?;
-    check_life(context, request)?;
+    check_duplicate_registration(context, request)?;
     check_directories(context, request)?;
     check_features(context, &request.features)
 }
 
 /// A registration stands in the log for as long as its broker lives.
-fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
     let sizes = [request.listeners.len(), request.features.len(), request.log_dirs.len()];
     if let Some(size) = sizes.into_iter().find(|size| *size > ITEMS_MAX) {
         let message = format!(
             "The registration has {size} listeners, features or directories; the limit is {ITEMS_MAX}."
         );
-        return Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+        return Err(Rejection::new(ErrorCode::InvalidRegistration, message));
     }
     let names = request.listeners.iter().flat_map(|listener| [&listener.name, &listener.host]);
     let names = names.chain(request.features.iter().map(|feature| &feature.name)).chain(&request.rack);
@@ -126,19 +126,22 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
         None => Ok(()),
         Some(len) => {
             let message = format!("A name is {len} bytes long; the limit is {NAME_BYTES_MAX}.");
-            Err(Refusal::new(ErrorCode::InvalidRegistration, message))
+            Err(Rejection::new(ErrorCode::InvalidRegistration, message))
         }
     }
 }
 
 /// Two processes with one id would each believe to be the broker.
-fn check_life(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+fn check_duplicate_registration(
+    context: &Context<'_>,
+    request: &BrokerRegistrationRequest,
+) -> Result<(), Rejection> {
     let id = request.broker_id;
     let Some(existing) = context.image().broker(id) else { return Ok(()) };
     let is_other = existing.incarnation_id != request.incarnation_id;
     let may_live = context.sessions.is_alive(id, context.elapsed_ms);
     if is_other && may_live && !existing.in_controlled_shutdown && !existing.fenced {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::DuplicateBrokerRegistration,
             format!(
                 "Broker {id} is registered and alive. After a restart, its old session ends soon; try again."
@@ -148,12 +151,12 @@ fn check_life(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Res
     Ok(())
 }
 
-fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Refusal> {
+fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
     let (id, image) = (request.broker_id, context.image());
     if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
         return Ok(());
     }
-    let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
+    let invalid = |message: String| Err(Rejection::new(ErrorCode::InvalidRegistration, message));
     if request.log_dirs.is_empty() {
         return invalid("The registration has no log directory.".to_owned());
     }
@@ -171,14 +174,14 @@ fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest)
 }
 
 /// A broker must understand what the cluster has finalised.
-fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), Refusal> {
+fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), Rejection> {
     for (name, level) in context.image().features() {
         let range = features.iter().find(|feature| *feature.name == **name);
         let range =
             range.map_or(0..=0, |feature| feature.min_supported_version..=feature.max_supported_version);
         if !range.contains(level) {
             let message = format!("The cluster is at {name} {level}; the broker supports {range:?}.");
-            return Err(Refusal::new(ErrorCode::UnsupportedVersion, message));
+            return Err(Rejection::new(ErrorCode::UnsupportedVersion, message));
         }
     }
     Ok(())
@@ -223,13 +226,13 @@ pub(super) fn register_controller(
     context: &mut Context<'_>,
     request: &ControllerRegistrationRequest,
 ) -> Decision<ControllerRegistrationResponse> {
-    let mut answer = ControllerRegistrationResponse::default();
+    let mut response = ControllerRegistrationResponse::default();
     if context.image().feature(METADATA_VERSION) < LEVEL_CONTROLLER_REGISTRATION {
-        answer.refuse(&Refusal::new(
+        response.reject(&Rejection::new(
             ErrorCode::UnsupportedVersion,
             "This metadata.version does not register controllers.",
         ));
-        return Decision { records: Vec::new(), answer };
+        return Decision { records: Vec::new(), response };
     }
     let record = RegisterControllerRecord {
         controller_id: request.controller_id,
@@ -260,10 +263,10 @@ pub(super) fn register_controller(
     };
     let records = vec![MetadataRecord::from(record)];
     match context.apply(&records) {
-        Ok(()) => Decision { records, answer },
-        Err(refusal) => {
-            answer.refuse(&refusal);
-            Decision { records: Vec::new(), answer }
+        Ok(()) => Decision { records, response },
+        Err(rejection) => {
+            response.reject(&rejection);
+            Decision { records: Vec::new(), response }
         }
     }
 }
@@ -273,22 +276,22 @@ pub(super) fn unregister_broker(
     context: &mut Context<'_>,
     request: &UnregisterBrokerRequest,
 ) -> Decision<UnregisterBrokerResponse> {
-    let mut answer = UnregisterBrokerResponse::default();
-    let records = unregister(context, request.broker_id).unwrap_or_else(|refusal| {
-        answer.refuse(&refusal);
+    let mut response = UnregisterBrokerResponse::default();
+    let records = unregister(context, request.broker_id).unwrap_or_else(|rejection| {
+        response.reject(&rejection);
         Vec::new()
     });
-    Decision { records, answer }
+    Decision { records, response }
 }
 
-fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>, Refusal> {
+fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>, Rejection> {
     let Some(broker_epoch) = context.image().broker(id).map(|broker| broker.epoch) else {
         let message = format!("Broker {id} is not registered.");
-        return Err(Refusal::new(ErrorCode::BrokerIdNotRegistered, message));
+        return Err(Rejection::new(ErrorCode::BrokerIdNotRegistered, message));
     };
-    if context.sessions.is_resident(id) {
+    if context.sessions.is_colocated(id) {
         let message = format!("Broker {id} is running: it is the active controller.");
-        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
     }
     let mut records = leave_where(context.image(), context.config, id, |_, _, partition| {
         partition.isr.contains(&id) || partition.eligible_leader_replicas.contains(&id)
@@ -305,36 +308,36 @@ pub(super) fn unregister_controller(
     context: &mut Context<'_>,
     request: &UnregisterControllerRequest,
 ) -> Decision<UnregisterControllerResponse> {
-    let mut answer = UnregisterControllerResponse::default();
+    let mut response = UnregisterControllerResponse::default();
     let id = request.controller_id;
-    let refusal = if context.image().feature(METADATA_VERSION) < LEVEL_UNREGISTER_CONTROLLER {
+    let rejection = if context.image().feature(METADATA_VERSION) < LEVEL_UNREGISTER_CONTROLLER {
         let message = format!(
             "Unregistering a controller requires metadata.version {LEVEL_UNREGISTER_CONTROLLER} or higher."
         );
-        Some(Refusal::new(ErrorCode::UnsupportedVersion, message))
+        Some(Rejection::new(ErrorCode::UnsupportedVersion, message))
     } else if !context.image().controllers().contains_key(&id) {
         let message = format!("Controller {id} is not registered.");
-        Some(Refusal::new(ErrorCode::ControllerIdNotRegistered, message))
+        Some(Rejection::new(ErrorCode::ControllerIdNotRegistered, message))
     } else if id == context.node_id {
         let message = format!("Controller {id} is the active controller.");
-        Some(Refusal::new(ErrorCode::InvalidRequest, message))
+        Some(Rejection::new(ErrorCode::InvalidRequest, message))
     } else {
         None
     };
     let record = UnregisterControllerRecord { controller_id: id, ..UnregisterControllerRecord::default() };
     let records = vec![MetadataRecord::from(record)];
-    match refusal.map_or_else(|| context.apply(&records), Err) {
-        Ok(()) => Decision { records, answer },
-        Err(refusal) => {
-            answer.refuse(&refusal);
-            Decision { records: Vec::new(), answer }
+    match rejection.map_or_else(|| context.apply(&records), Err) {
+        Ok(()) => Decision { records, response },
+        Err(rejection) => {
+            response.reject(&rejection);
+            Decision { records: Vec::new(), response }
         }
     }
 }
 
-impl Answer for BrokerRegistrationResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.broker_epoch) = (refusal.code.code(), -1);
+impl DecisionResponse for BrokerRegistrationResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.broker_epoch) = (rejection.code.code(), -1);
     }
 
     fn codes(&self) -> Vec<i16> {
@@ -342,9 +345,9 @@ impl Answer for BrokerRegistrationResponse {
     }
 }
 
-impl Answer for ControllerRegistrationResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for ControllerRegistrationResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
     }
 
     fn codes(&self) -> Vec<i16> {
@@ -352,9 +355,9 @@ impl Answer for ControllerRegistrationResponse {
     }
 }
 
-impl Answer for UnregisterControllerResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for UnregisterControllerResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
     }
 
     fn codes(&self) -> Vec<i16> {
@@ -362,9 +365,9 @@ impl Answer for UnregisterControllerResponse {
     }
 }
 
-impl Answer for UnregisterBrokerResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
-        (self.error_code, self.error_message) = refusal.fields();
+impl DecisionResponse for UnregisterBrokerResponse {
+    fn reject(&mut self, rejection: &Rejection) {
+        (self.error_code, self.error_message) = rejection.fields();
     }
 
     fn codes(&self) -> Vec<i16> {

@@ -15,7 +15,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
-use super::decision::{Answer, Context, Decision, Refusal, check_text};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
 
 /// From this metadata.version on there are records for it: 3.5-IV2.
 const LEVEL_SCRAM: i16 = 11;
@@ -47,7 +47,7 @@ pub(super) fn alter(
         let outcome = match (&allowed, &changes[..]) {
             (Err(denied), _) => Err(denied.clone().into()),
             (Ok(()), [change]) => decide(context, user, change),
-            _ => Err(Refusal::new(
+            _ => Err(Rejection::new(
                 ErrorCode::DuplicateResource,
                 "A user credential cannot be altered twice in the same request",
             )),
@@ -55,32 +55,32 @@ pub(super) fn alter(
         let mut result = AlterUserScramCredentialsResult { user: user.clone(), ..Default::default() };
         match outcome {
             Ok(record) => records.push(record),
-            Err(refusal) => (result.error_code, result.error_message) = refusal.fields(),
+            Err(rejection) => (result.error_code, result.error_message) = rejection.fields(),
         }
         results.push(result);
     }
-    Decision { records, answer: AlterUserScramCredentialsResponse { results, ..Default::default() } }
+    Decision { records, response: AlterUserScramCredentialsResponse { results, ..Default::default() } }
 }
 
-fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<MetadataRecord, Refusal> {
+fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<MetadataRecord, Rejection> {
     if context.image().feature(METADATA_VERSION) < LEVEL_SCRAM {
         let why = "The current metadata.version does not support SCRAM";
-        return Err(Refusal::new(ErrorCode::UnsupportedVersion, why));
+        return Err(Rejection::new(ErrorCode::UnsupportedVersion, why));
     }
-    let unacceptable = |why: &str| Refusal::new(ErrorCode::UnacceptableCredential, why);
+    let unacceptable = |why: &str| Rejection::new(ErrorCode::UnacceptableCredential, why);
     if user.is_empty() {
         return Err(unacceptable("Username must not be empty"));
     }
     let hash = |mechanism| {
         Hash::from_id(mechanism)
-            .ok_or_else(|| Refusal::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
+            .ok_or_else(|| Rejection::new(ErrorCode::UnsupportedSaslMechanism, "Unknown SCRAM mechanism"))
     };
     let record: MetadataRecord = match change {
         Change::Delete(deletion) => {
             hash(deletion.mechanism)?;
             if context.image().scram_credential(deletion.mechanism, user).is_none() {
                 let why = "Attempt to delete a user credential that does not exist";
-                return Err(Refusal::new(ErrorCode::ResourceNotFound, why));
+                return Err(Rejection::new(ErrorCode::ResourceNotFound, why));
             }
             let (name, mechanism) = (deletion.name.clone(), deletion.mechanism);
             RemoveUserScramCredentialRecord { name, mechanism, ..Default::default() }.into()
@@ -116,10 +116,10 @@ fn decide(context: &mut Context<'_>, user: &str, change: &Change<'_>) -> Result<
     Ok(record)
 }
 
-impl Answer for AlterUserScramCredentialsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for AlterUserScramCredentialsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
-            (result.error_code, result.error_message) = refusal.fields();
+            (result.error_code, result.error_message) = rejection.fields();
         }
     }
 

@@ -11,14 +11,14 @@ use klamm_metadata::Image;
 #[derive(Clone, Debug, Default)]
 pub struct BrokerSessions {
     timeout_ms: i64,
-    resident: Option<i32>,
-    contacts: BTreeMap<i32, Contact>,
+    colocated: Option<i32>,
+    contacts: BTreeMap<i32, BrokerSession>,
     /// When leaders are looked at next.
-    pub(super) next_leaders_ms: Option<i64>,
+    pub(super) next_election_check_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Contact {
+struct BrokerSession {
     /// `None`: its connection is gone and nobody answers at its port.
     last_ms: Option<i64>,
     /// The offset of the last metadata record that it has applied.
@@ -28,30 +28,31 @@ struct Contact {
 }
 
 impl BrokerSessions {
-    /// The state of a controller that takes office at `now_ms`. The `resident` broker, one that shares its life
+    /// The state of a controller that takes office at `now_ms`. The `colocated` broker, one that shares its life
     /// with a controller that has no other voter, needs no heartbeats.
     #[must_use]
-    pub fn new(image: &Image, timeout_ms: i64, resident: Option<i32>, now_ms: i64) -> Self {
-        let contact = Contact { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
+    pub fn new(image: &Image, timeout_ms: i64, colocated: Option<i32>, now_ms: i64) -> Self {
+        let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         let contacts = image.brokers().keys().map(|broker| (*broker, contact)).collect();
-        Self { timeout_ms, resident, contacts, next_leaders_ms: None }
+        Self { timeout_ms, colocated, contacts, next_election_check_ms: None }
     }
 
     /// Whether a broker needs no heartbeats.
     #[must_use]
-    pub fn is_resident(&self, broker: i32) -> bool {
-        self.resident == Some(broker)
+    pub fn is_colocated(&self, broker: i32) -> bool {
+        self.colocated == Some(broker)
     }
 
     /// It was heard of, and has applied the metadata up to this record.
     pub(super) fn touch(&mut self, broker: i32, metadata_offset: i64, now_ms: i64) {
         let shutdown_offset = self.contacts.get(&broker).and_then(|contact| contact.shutdown_offset);
-        self.contacts.insert(broker, Contact { last_ms: Some(now_ms), metadata_offset, shutdown_offset });
+        self.contacts
+            .insert(broker, BrokerSession { last_ms: Some(now_ms), metadata_offset, shutdown_offset });
     }
 
     /// A new incarnation of it registered: nothing of the one before counts.
     pub(super) fn begin(&mut self, broker: i32, now_ms: i64) {
-        let contact = Contact { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
+        let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         self.contacts.insert(broker, contact);
     }
 
@@ -70,7 +71,7 @@ impl BrokerSessions {
     /// Whether it was heard of lately.
     #[must_use]
     pub fn is_alive(&self, broker: i32, now_ms: i64) -> bool {
-        self.is_resident(broker) || self.deadline_ms(broker).is_some_and(|deadline_ms| now_ms < deadline_ms)
+        self.is_colocated(broker) || self.deadline_ms(broker).is_some_and(|deadline_ms| now_ms < deadline_ms)
     }
 
     /// When its session ends; `None` where it has none.
@@ -89,10 +90,10 @@ impl BrokerSessions {
     #[must_use]
     pub fn next_deadline_ms(&self, image: &Image) -> Option<i64> {
         let watched =
-            image.brokers().values().filter(|broker| !broker.fenced && !self.is_resident(broker.id));
+            image.brokers().values().filter(|broker| !broker.fenced && !self.is_colocated(broker.id));
         let sessions = watched.map(|broker| self.deadline_ms(broker.id).unwrap_or(i64::MIN)).min();
         // Not looked at yet in this office: somebody has to begin.
-        let leaders = (image.brokers().len() > 1).then(|| self.next_leaders_ms.unwrap_or(i64::MIN));
+        let leaders = (image.brokers().len() > 1).then(|| self.next_election_check_ms.unwrap_or(i64::MIN));
         [sessions, leaders].into_iter().flatten().min()
     }
 
@@ -111,7 +112,7 @@ impl BrokerSessions {
     /// The record up to which every broker that serves has applied the metadata.
     pub(super) fn lowest_active_offset(&self, image: &Image) -> i64 {
         let active = image.brokers().values().filter(|it| !it.fenced && !it.in_controlled_shutdown);
-        let followed = active.filter(|it| !self.is_resident(it.id));
+        let followed = active.filter(|it| !self.is_colocated(it.id));
         let offset = |broker: i32| self.contacts.get(&broker).map_or(-1, |contact| contact.metadata_offset);
         followed.map(|broker| offset(broker.id)).min().unwrap_or(i64::MAX)
     }
@@ -138,7 +139,7 @@ mod tests {
         let image = image(&[(1, false), (2, false), (3, true)]);
         let mut sessions = BrokerSessions::new(&image, 9_000, None, 100);
         assert_eq!(sessions.next_deadline_ms(&image), Some(i64::MIN), "leaders were not looked at yet");
-        sessions.next_leaders_ms = Some(300_000);
+        sessions.next_election_check_ms = Some(300_000);
         assert_eq!(sessions.next_deadline_ms(&image), Some(9_100));
         sessions.touch(1, 7, 5_000);
         assert!(sessions.expired(&image, 9_099).is_empty());
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resident_broker_is_never_watched() {
+    fn a_colocated_broker_never_expires() {
         let image = image(&[(1, false)]);
         let sessions = BrokerSessions::new(&image, 9_000, Some(1), 0);
         assert_eq!(sessions.next_deadline_ms(&image), None);

@@ -50,14 +50,14 @@ impl SnapshotLimits {
     }
 
     /// Whether `bytes` behind the last snapshot, which began `age_ms` ago, ask for another.
-    pub(super) fn asks_for_one(&self, bytes: u64, age_ms: i64) -> bool {
+    pub(super) fn is_snapshot_due(&self, bytes: u64, age_ms: i64) -> bool {
         bytes >= self.bytes_between || (bytes > 0 && self.interval_ms > 0 && age_ms >= self.interval_ms)
     }
 }
 
 /// What is known of a snapshot's file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct SnapshotFacts {
+pub(super) struct SnapshotInfo {
     pub bytes: u64,
     /// The time of the last batch that is in it.
     pub timestamp_ms: i64,
@@ -67,7 +67,7 @@ pub(super) struct SnapshotFacts {
 #[derive(Debug)]
 pub(super) struct Snapshots {
     pub limits: SnapshotLimits,
-    known: BTreeMap<SnapshotId, SnapshotFacts>,
+    known: BTreeMap<SnapshotId, SnapshotInfo>,
     /// Files that were never finished, that are on their way out, or that end before the log begins.
     leftovers: Vec<PathBuf>,
 }
@@ -121,7 +121,7 @@ impl Snapshots {
         Ok(())
     }
 
-    pub(super) fn add(&mut self, id: SnapshotId, facts: SnapshotFacts) {
+    pub(super) fn add(&mut self, id: SnapshotId, facts: SnapshotInfo) {
         self.known.insert(id, facts);
     }
 
@@ -145,7 +145,7 @@ impl Snapshots {
     }
 }
 
-fn facts(disk: &dyn Disk, path: &Path) -> Result<SnapshotFacts, ControllerError> {
+fn facts(disk: &dyn Disk, path: &Path) -> Result<SnapshotInfo, ControllerError> {
     let file = disk.open(path, Access::Read).map_err(io(path))?;
     let bytes = file.len().map_err(io(path))?;
     let mut head = vec![0; HEAD_BYTES.min(usize::try_from(bytes).unwrap_or(HEAD_BYTES))];
@@ -153,7 +153,7 @@ fn facts(disk: &dyn Disk, path: &Path) -> Result<SnapshotFacts, ControllerError>
     head.truncate(filled);
     // One that does not say is as old as can be: it goes first, and is never the last to go.
     let timestamp_ms = last_contained_timestamp(&head.into()).unwrap_or(0);
-    Ok(SnapshotFacts { bytes, timestamp_ms })
+    Ok(SnapshotInfo { bytes, timestamp_ms })
 }
 
 /// A snapshot to be written.
@@ -169,7 +169,7 @@ pub(super) struct SnapshotJob {
 
 impl SnapshotJob {
     /// Writes it; when this returns, it survives a power cut.
-    pub(super) fn write(&self) -> Result<SnapshotFacts, ControllerError> {
+    pub(super) fn write(&self) -> Result<SnapshotInfo, ControllerError> {
         assert!(!self.image.in_transaction(), "no snapshot is taken inside a transaction");
         let unique = u64::try_from(self.head.now_ms).unwrap_or_default();
         let part = self.folder.join(self.head.id.part_name(unique));
@@ -193,7 +193,7 @@ impl SnapshotJob {
         let path = self.folder.join(self.head.id.file_name());
         self.disk.rename(&part, &path).map_err(io(&path))?;
         self.disk.sync_dir(&self.folder).map_err(io(&self.folder))?;
-        Ok(SnapshotFacts { bytes, timestamp_ms: self.head.last_contained_timestamp_ms })
+        Ok(SnapshotInfo { bytes, timestamp_ms: self.head.last_contained_timestamp_ms })
     }
 }
 
@@ -211,17 +211,17 @@ mod tests {
     }
 
     fn snapshots(limits: SnapshotLimits, known: &[(i64, u64, i64)]) -> Snapshots {
-        let known = known.iter().map(|&(end_offset, bytes, timestamp_ms)| {
-            (id(end_offset), SnapshotFacts { bytes, timestamp_ms })
-        });
+        let known = known
+            .iter()
+            .map(|&(end_offset, bytes, timestamp_ms)| (id(end_offset), SnapshotInfo { bytes, timestamp_ms }));
         Snapshots { limits, known: known.collect(), leftovers: Vec::new() }
     }
 
     #[test]
-    fn enough_bytes_or_enough_time_ask_for_a_snapshot_and_silence_never_does() {
-        assert!(LIMITS.asks_for_one(100, 0) && LIMITS.asks_for_one(1, 1_000));
-        assert!(!LIMITS.asks_for_one(99, 999) && !LIMITS.asks_for_one(0, i64::MAX));
-        assert!(!SnapshotLimits { interval_ms: 0, ..LIMITS }.asks_for_one(1, i64::MAX));
+    fn a_snapshot_is_due_by_size_or_age_but_never_without_records() {
+        assert!(LIMITS.is_snapshot_due(100, 0) && LIMITS.is_snapshot_due(1, 1_000));
+        assert!(!LIMITS.is_snapshot_due(99, 999) && !LIMITS.is_snapshot_due(0, i64::MAX));
+        assert!(!SnapshotLimits { interval_ms: 0, ..LIMITS }.is_snapshot_due(1, i64::MAX));
     }
 
     #[test]

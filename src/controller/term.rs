@@ -18,8 +18,8 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::brokers::min_isr_record;
 use super::decision::Context;
-use super::job::Desk;
-use super::mutations::Mutations;
+use super::job::DecisionState;
+use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
 /// See the module; `W` is who waits.
@@ -30,7 +30,7 @@ pub struct Term<W> {
     waiting: VecDeque<Waiting<W>>,
     pub(super) sessions: BrokerSessions,
     pub(super) next_start: usize,
-    mutations: Mutations,
+    mutations: MutationQuotas,
 }
 
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl<W> Term<W> {
             waiting: VecDeque::new(),
             sessions,
             next_start: 0,
-            mutations: Mutations::default(),
+            mutations: MutationQuotas::default(),
         }
     }
 
@@ -132,8 +132,8 @@ impl<W> Term<W> {
         self.sessions.next_deadline_ms(&self.image)
     }
 
-    pub(super) fn desk<'a>(&'a mut self, around: Around<'a>) -> (ImageBuilder, Desk<'a>) {
-        let desk = Desk {
+    pub(super) fn decision_state<'a>(&'a mut self, around: Around<'a>) -> (ImageBuilder, DecisionState<'a>) {
+        let decision_state = DecisionState {
             config: around.config,
             static_config: around.static_config,
             node_id: around.node_id,
@@ -144,7 +144,7 @@ impl<W> Term<W> {
             elapsed_ms: around.elapsed_ms,
             next_offset: around.next_offset,
         };
-        (self.image.builder(), desk)
+        (self.image.builder(), decision_state)
     }
 }
 
@@ -161,8 +161,8 @@ pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) ->
     }
     match context.apply(&records) {
         Ok(()) => records,
-        Err(refusal) => {
-            tracing::error!(why = refusal.message, "the new cluster's features are invalid");
+        Err(rejection) => {
+            tracing::error!(why = rejection.message, "the new cluster's features are invalid");
             Vec::new()
         }
     }

@@ -10,12 +10,12 @@ use klamm_metadata::Image;
 use klamm_metadata::snapshot::SnapshotId;
 use tokio::sync::{oneshot, watch};
 
-use super::decision::Refusal;
+use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::Job;
 use super::member::{Leader, MemberCommand};
-use super::snapshots::{SnapshotFacts, SnapshotJob};
-use super::tally::Tally;
+use super::metrics::ControllerMetrics;
+use super::snapshots::{SnapshotInfo, SnapshotJob};
 
 /// What the thread shares with the handles.
 #[derive(Debug)]
@@ -28,9 +28,9 @@ pub(super) struct Shared {
     pub leader: watch::Sender<Leader>,
     /// The quorum's protocol: 0 with configured voters, 1 with those in the log.
     pub kraft_version: AtomicI16,
-    pub tally: Tally,
+    pub tally: ControllerMetrics,
     /// Set when the metadata log fails; nothing is decided after that.
-    pub failure: OnceLock<Refusal>,
+    pub failure: OnceLock<Rejection>,
 }
 
 impl Shared {
@@ -42,7 +42,7 @@ impl Shared {
             snapshot: watch::Sender::new(snapshot),
             leader: watch::Sender::default(),
             kraft_version: AtomicI16::new(kraft_version),
-            tally: Tally::default(),
+            tally: ControllerMetrics::default(),
             failure: OnceLock::new(),
         })
     }
@@ -61,7 +61,7 @@ pub(super) enum Command {
     /// Look whether a snapshot is due, and what need not be kept.
     Maintain,
     /// A snapshot is on disk, or why it is not.
-    SnapshotWritten(SnapshotId, Result<SnapshotFacts, ControllerError>),
+    SnapshotWritten(SnapshotId, Result<SnapshotInfo, ControllerError>),
     /// A message for the quorum.
     Member(MemberCommand),
     /// Close the log and end.

@@ -16,7 +16,7 @@ use klamm_security::authorization::Operation;
 use klamm_security::principal::USER;
 use klamm_security::{Principal, TokenKey};
 
-use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
 
 /// From this metadata.version on there are records for it: 3.6-IV2.
 const LEVEL_TOKENS: i16 = 14;
@@ -26,61 +26,61 @@ const NO_TIME: i64 = -1;
 
 /// Who asks, and when.
 #[derive(Clone, Copy)]
-pub(super) struct Asker<'a> {
+pub(super) struct Requester<'a> {
     pub principal: &'a Principal,
     /// Milliseconds since 1970.
     pub now_ms: i64,
 }
 
-fn refusal(code: ErrorCode) -> Refusal {
-    Refusal::new(code, code.message())
+fn rejection(code: ErrorCode) -> Rejection {
+    Rejection::new(code, code.message())
 }
 
 /// Decides on a new token, for whoever asks or for somebody whom they may ask for.
 pub(super) fn create(
     context: &mut Context<'_>,
     request: &CreateDelegationTokenRequest,
-    asker: Asker<'_>,
+    caller: Requester<'_>,
 ) -> Decision<CreateDelegationTokenResponse> {
     let owner = match request.owner_principal_name.as_deref() {
-        None | Some("") => asker.principal.clone(),
+        None | Some("") => caller.principal.clone(),
         Some(name) => Principal {
             kind: request.owner_principal_type.as_deref().unwrap_or_default().to_owned(),
             ..Principal::user(name)
         },
     };
-    let mut answer = CreateDelegationTokenResponse {
+    let mut response = CreateDelegationTokenResponse {
         principal_type: owner.kind.as_str().into(),
         principal_name: owner.name.as_str().into(),
-        token_requester_principal_type: asker.principal.kind.as_str().into(),
-        token_requester_principal_name: asker.principal.name.as_str().into(),
+        token_requester_principal_type: caller.principal.kind.as_str().into(),
+        token_requester_principal_name: caller.principal.name.as_str().into(),
         ..Default::default()
     };
-    let decided = new_token(context, request, &owner, asker).and_then(|(token, hmac)| {
-        answer.issue_timestamp_ms = token.issue_timestamp;
-        answer.expiry_timestamp_ms = token.expiration_timestamp;
-        answer.max_timestamp_ms = token.max_timestamp;
-        answer.token_id = token.token_id.clone();
-        answer.hmac = hmac.into();
+    let decided = new_token(context, request, &owner, caller).and_then(|(token, hmac)| {
+        response.issue_timestamp_ms = token.issue_timestamp;
+        response.expiry_timestamp_ms = token.expiration_timestamp;
+        response.max_timestamp_ms = token.max_timestamp;
+        response.token_id = token.token_id.clone();
+        response.hmac = hmac.into();
         write(context, token.into())
     });
-    let records = decided.unwrap_or_else(|refusal| {
-        answer.refuse(&refusal);
+    let records = decided.unwrap_or_else(|rejection| {
+        response.reject(&rejection);
         Vec::new()
     });
-    Decision { records, answer }
+    Decision { records, response }
 }
 
 fn new_token(
     context: &mut Context<'_>,
     request: &CreateDelegationTokenRequest,
     owner: &Principal,
-    asker: Asker<'_>,
-) -> Result<(DelegationTokenRecord, Vec<u8>), Refusal> {
-    if !asker.principal.allows_token_requests() {
-        return Err(refusal(ErrorCode::DelegationTokenRequestNotAllowed));
+    caller: Requester<'_>,
+) -> Result<(DelegationTokenRecord, Vec<u8>), Rejection> {
+    if !caller.principal.allows_token_requests() {
+        return Err(rejection(ErrorCode::DelegationTokenRequestNotAllowed));
     }
-    let (owner, requester) = (owner.to_string(), asker.principal.to_string());
+    let (owner, requester) = (owner.to_string(), caller.principal.to_string());
     if owner != requester {
         context.authorization.user(Operation::CreateTokens, &owner)?;
         // Whoever logs in by the token is a user: there is none of any other kind to stand for.
@@ -90,28 +90,28 @@ fn new_token(
         check_kind(&renewer.principal_type)?;
         Ok(Str::from(format!("{}:{}", renewer.principal_type.as_str(), renewer.principal_name.as_str())))
     });
-    let renewers = renewers.collect::<Result<Vec<_>, Refusal>>()?;
+    let renewers = renewers.collect::<Result<Vec<_>, Rejection>>()?;
     let key = key(context)?;
     for name in renewers.iter().map(|renewer| &**renewer).chain([&*owner]) {
         check_text("The principal", name)?;
     }
     if renewers.iter().map(|renewer| renewer.len()).sum::<usize>() > SETTINGS_BYTES_MAX {
-        return Err(Refusal::new(ErrorCode::InvalidRequest, "The token has too many renewers."));
+        return Err(Rejection::new(ErrorCode::InvalidRequest, "The token has too many renewers."));
     }
     let settings = &context.config.tokens;
     let lifetime_ms = match request.max_lifetime_ms {
-        asked @ 1.. => asked.min(settings.lifetime_ms_max),
+        requested @ 1.. => requested.min(settings.lifetime_ms_max),
         _ => settings.lifetime_ms_max,
     };
-    let max_timestamp = asker.now_ms.saturating_add(lifetime_ms);
-    let expiration_timestamp = asker.now_ms.saturating_add(settings.expiry_time_ms).min(max_timestamp);
-    let token_id = (context.draw_id)().to_string();
+    let max_timestamp = caller.now_ms.saturating_add(lifetime_ms);
+    let expiration_timestamp = caller.now_ms.saturating_add(settings.expiry_time_ms).min(max_timestamp);
+    let token_id = (context.generate_id)().to_string();
     let hmac = key.sign(&token_id);
     let token = DelegationTokenRecord {
         owner: owner.into(),
         requester: requester.into(),
         renewers,
-        issue_timestamp: asker.now_ms,
+        issue_timestamp: caller.now_ms,
         max_timestamp,
         expiration_timestamp,
         token_id: token_id.into(),
@@ -120,57 +120,61 @@ fn new_token(
     Ok((token, hmac))
 }
 
-fn check_kind(principal_type: &str) -> Result<(), Refusal> {
-    if principal_type == USER { Ok(()) } else { Err(refusal(ErrorCode::InvalidPrincipalType)) }
+fn check_kind(principal_type: &str) -> Result<(), Rejection> {
+    if principal_type == USER { Ok(()) } else { Err(rejection(ErrorCode::InvalidPrincipalType)) }
 }
 
 /// What tokens are signed with, if there may be any.
-fn key(context: &Context<'_>) -> Result<TokenKey, Refusal> {
+fn key(context: &Context<'_>) -> Result<TokenKey, Rejection> {
     let key = context.config.tokens.secret_key.as_ref();
-    let key = key.ok_or_else(|| refusal(ErrorCode::DelegationTokenAuthDisabled))?;
+    let key = key.ok_or_else(|| rejection(ErrorCode::DelegationTokenAuthDisabled))?;
     if context.image().feature(METADATA_VERSION) < LEVEL_TOKENS {
-        return Err(refusal(ErrorCode::UnsupportedVersion));
+        return Err(rejection(ErrorCode::UnsupportedVersion));
     }
     Ok(TokenKey::new(key.reveal()))
 }
 
 /// The token with this HMAC, for somebody who may renew it. All are tried: that takes a microsecond each, and is seldom
 /// asked for.
-fn find(context: &Context<'_>, hmac: &[u8], asker: Asker<'_>) -> Result<DelegationTokenRecord, Refusal> {
-    if !asker.principal.allows_token_requests() {
-        return Err(refusal(ErrorCode::DelegationTokenRequestNotAllowed));
+fn find(
+    context: &Context<'_>,
+    hmac: &[u8],
+    caller: Requester<'_>,
+) -> Result<DelegationTokenRecord, Rejection> {
+    if !caller.principal.allows_token_requests() {
+        return Err(rejection(ErrorCode::DelegationTokenRequestNotAllowed));
     }
     let key = key(context)?;
     let mut tokens = context.image().delegation_tokens().values();
     let token = tokens.find(|token| key.has_signed(&token.token_id, hmac));
-    token.cloned().ok_or_else(|| refusal(ErrorCode::DelegationTokenNotFound))
+    token.cloned().ok_or_else(|| rejection(ErrorCode::DelegationTokenNotFound))
 }
 
-fn check_renewer(token: &DelegationTokenRecord, asker: Asker<'_>) -> Result<(), Refusal> {
-    if may_renew(token, &asker.principal.to_string()) {
+fn check_renewer(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), Rejection> {
+    if may_renew(token, &caller.principal.to_string()) {
         return Ok(());
     }
-    Err(refusal(ErrorCode::DelegationTokenOwnerMismatch))
+    Err(rejection(ErrorCode::DelegationTokenOwnerMismatch))
 }
 
-fn check_age(token: &DelegationTokenRecord, asker: Asker<'_>) -> Result<(), Refusal> {
-    if is_expired(token, asker.now_ms) { Err(refusal(ErrorCode::DelegationTokenExpired)) } else { Ok(()) }
+fn check_age(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(), Rejection> {
+    if is_expired(token, caller.now_ms) { Err(rejection(ErrorCode::DelegationTokenExpired)) } else { Ok(()) }
 }
 
 /// Decides on a longer life of a token.
 pub(super) fn renew(
     context: &mut Context<'_>,
     request: &RenewDelegationTokenRequest,
-    asker: Asker<'_>,
+    caller: Requester<'_>,
 ) -> Decision<RenewDelegationTokenResponse> {
-    let decided = find(context, &request.hmac, asker).and_then(|token| {
-        check_age(&token, asker)?;
-        check_renewer(&token, asker)?;
+    let decided = find(context, &request.hmac, caller).and_then(|token| {
+        check_age(&token, caller)?;
+        check_renewer(&token, caller)?;
         let period_ms = match request.renew_period_ms {
-            asked @ 1.. => asked.min(context.config.tokens.expiry_time_ms),
+            requested @ 1.. => requested.min(context.config.tokens.expiry_time_ms),
             _ => context.config.tokens.expiry_time_ms,
         };
-        end_after(context, token, period_ms, asker)
+        end_after(context, token, period_ms, caller)
     });
     decision(decided, |expiry_timestamp_ms| RenewDelegationTokenResponse {
         expiry_timestamp_ms,
@@ -182,15 +186,15 @@ pub(super) fn renew(
 pub(super) fn expire(
     context: &mut Context<'_>,
     request: &ExpireDelegationTokenRequest,
-    asker: Asker<'_>,
+    caller: Requester<'_>,
 ) -> Decision<ExpireDelegationTokenResponse> {
-    let decided = find(context, &request.hmac, asker).and_then(|token| {
-        check_renewer(&token, asker)?;
+    let decided = find(context, &request.hmac, caller).and_then(|token| {
+        check_renewer(&token, caller)?;
         if request.expiry_time_period_ms < 0 {
             return Ok((write(context, removal(&token))?, request.expiry_time_period_ms));
         }
-        check_age(&token, asker)?;
-        end_after(context, token, request.expiry_time_period_ms, asker)
+        check_age(&token, caller)?;
+        end_after(context, token, request.expiry_time_period_ms, caller)
     });
     decision(decided, |expiry_timestamp_ms| ExpireDelegationTokenResponse {
         expiry_timestamp_ms,
@@ -202,9 +206,9 @@ fn end_after(
     context: &mut Context<'_>,
     token: DelegationTokenRecord,
     period_ms: i64,
-    asker: Asker<'_>,
-) -> Result<(Vec<MetadataRecord>, i64), Refusal> {
-    let expiration_timestamp = asker.now_ms.saturating_add(period_ms).min(token.max_timestamp);
+    caller: Requester<'_>,
+) -> Result<(Vec<MetadataRecord>, i64), Rejection> {
+    let expiration_timestamp = caller.now_ms.saturating_add(period_ms).min(token.max_timestamp);
     let token = DelegationTokenRecord { expiration_timestamp, ..token };
     Ok((write(context, token.into())?, expiration_timestamp))
 }
@@ -213,22 +217,22 @@ fn removal(token: &DelegationTokenRecord) -> MetadataRecord {
     RemoveDelegationTokenRecord { token_id: token.token_id.clone(), ..Default::default() }.into()
 }
 
-fn write(context: &mut Context<'_>, record: MetadataRecord) -> Result<Vec<MetadataRecord>, Refusal> {
+fn write(context: &mut Context<'_>, record: MetadataRecord) -> Result<Vec<MetadataRecord>, Rejection> {
     let records = vec![record];
     context.apply(&records)?;
     Ok(records)
 }
 
-fn decision<A: Answer + Default>(
-    decided: Result<(Vec<MetadataRecord>, i64), Refusal>,
-    answer: impl FnOnce(i64) -> A,
+fn decision<A: DecisionResponse + Default>(
+    decided: Result<(Vec<MetadataRecord>, i64), Rejection>,
+    response: impl FnOnce(i64) -> A,
 ) -> Decision<A> {
     match decided {
-        Ok((records, expiry_timestamp_ms)) => Decision { records, answer: answer(expiry_timestamp_ms) },
-        Err(refusal) => {
-            let mut answer = A::default();
-            answer.refuse(&refusal);
-            Decision { records: Vec::new(), answer }
+        Ok((records, expiry_timestamp_ms)) => Decision { records, response: response(expiry_timestamp_ms) },
+        Err(rejection) => {
+            let mut response = A::default();
+            response.reject(&rejection);
+            Decision { records: Vec::new(), response }
         }
     }
 }
@@ -241,17 +245,17 @@ pub(super) fn remove_expired(context: &mut Context<'_>, now_ms: i64) -> Decision
         tracing::info!(tokens = records.len(), "removing expired delegation tokens");
     }
     match context.apply(&records) {
-        Ok(()) => Decision { records, answer: () },
-        Err(_) => Decision { records: Vec::new(), answer: () },
+        Ok(()) => Decision { records, response: () },
+        Err(_) => Decision { records: Vec::new(), response: () },
     }
 }
 
-impl Answer for CreateDelegationTokenResponse {
+impl DecisionResponse for CreateDelegationTokenResponse {
     /// Nothing is told of a token that is not made.
-    fn refuse(&mut self, refusal: &Refusal) {
+    fn reject(&mut self, rejection: &Rejection) {
         if self.error_code == 0 {
             *self = Self {
-                error_code: refusal.code.code(),
+                error_code: rejection.code.code(),
                 issue_timestamp_ms: NO_TIME,
                 expiry_timestamp_ms: NO_TIME,
                 max_timestamp_ms: NO_TIME,
@@ -267,12 +271,12 @@ impl Answer for CreateDelegationTokenResponse {
     }
 }
 
-macro_rules! refused_by_code {
+macro_rules! reject_with_error_code {
     ($($response:ty,)*) => {$(
-        impl Answer for $response {
-            fn refuse(&mut self, refusal: &Refusal) {
+        impl DecisionResponse for $response {
+            fn reject(&mut self, rejection: &Rejection) {
                 if self.error_code == 0 {
-                    (self.error_code, self.expiry_timestamp_ms) = (refusal.code.code(), NO_TIME);
+                    (self.error_code, self.expiry_timestamp_ms) = (rejection.code.code(), NO_TIME);
                 }
             }
 
@@ -283,7 +287,7 @@ macro_rules! refused_by_code {
     )*};
 }
 
-refused_by_code! {
+reject_with_error_code! {
     RenewDelegationTokenResponse,
     ExpireDelegationTokenResponse,
 }

@@ -14,7 +14,7 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::Uuid;
 
-use super::decision::{Answer, Context, Decision, Refusal, repeated};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
 use super::placement::{check_manual, place};
 use super::topics::{PARTITIONS_PER_REQUEST_MAX, new_partition};
 
@@ -24,13 +24,13 @@ pub(super) fn delete(
     request: &DeleteTopicsRequest,
 ) -> Decision<DeleteTopicsResponse> {
     let by_name = |name: &Str| DeleteTopicState { name: Some(name.clone()), ..DeleteTopicState::default() };
-    let asked: Vec<DeleteTopicState> =
+    let requested: Vec<DeleteTopicState> =
         request.topics.iter().cloned().chain(request.topic_names.iter().map(by_name)).collect();
-    let twice = named_twice(context.image(), &asked);
+    let twice = named_twice(context.image(), &requested);
     let may_all = context.authorization.allows_on_cluster(Operation::Delete);
     let mut records = Vec::new();
-    let mut responses = Vec::with_capacity(asked.len());
-    for state in asked {
+    let mut responses = Vec::with_capacity(requested.len());
+    for state in requested {
         let mut response = DeletableTopicResult { name: state.name.clone(), ..Default::default() };
         response.topic_id = state.topic_id;
         match delete_one(context, &state, &twice, may_all) {
@@ -38,21 +38,21 @@ pub(super) fn delete(
                 (response.name, response.topic_id) = (Some(name), record.topic_id);
                 records.push(record.into());
             }
-            Err(refusal) => {
-                (response.error_code, response.error_message) = refusal.fields();
+            Err(rejection) => {
+                (response.error_code, response.error_message) = rejection.fields();
                 response.name = response.name.or_else(|| known_name(context, state.topic_id));
             }
         }
         responses.push(response);
     }
     let throttle_time_ms = context.throttle_time_ms;
-    Decision { records, answer: DeleteTopicsResponse { throttle_time_ms, responses, ..Default::default() } }
+    Decision { records, response: DeleteTopicsResponse { throttle_time_ms, responses, ..Default::default() } }
 }
 
 /// The topics that a request means more than once, by name or by id: none of them is deleted.
-fn named_twice(image: &Image, asked: &[DeleteTopicState]) -> BTreeSet<Uuid> {
+fn named_twice(image: &Image, requested: &[DeleteTopicState]) -> BTreeSet<Uuid> {
     let mut seen = BTreeSet::new();
-    let ids = asked.iter().filter_map(|state| find_topic(image, state).ok()).map(|topic| topic.id);
+    let ids = requested.iter().filter_map(|state| find_topic(image, state).ok()).map(|topic| topic.id);
     ids.filter(|id| !seen.insert(*id)).collect()
 }
 
@@ -61,9 +61,9 @@ fn delete_one(
     state: &DeleteTopicState,
     twice: &BTreeSet<Uuid>,
     may_all: bool,
-) -> Result<(Str, RemoveTopicRecord), Refusal> {
+) -> Result<(Str, RemoveTopicRecord), Rejection> {
     if !context.config.delete_topic_enable {
-        return Err(Refusal::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
+        return Err(Rejection::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
     }
     if let (Some(name), false) = (&state.name, may_all) {
         // Who may not know of a topic is not told that there is none.
@@ -75,7 +75,7 @@ fn delete_one(
     }
     let (name, topic_id, partitions) = (topic.name.as_str().into(), topic.id, topic.partitions.len());
     if twice.contains(&topic_id) {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::InvalidRequest,
             "The topic appears more than once in the request.",
         ));
@@ -92,23 +92,23 @@ fn known_name(context: &Context<'_>, id: Uuid) -> Option<Str> {
     context.authorization.allows(Operation::Describe, (ResourceType::Topic, name)).then(|| name.into())
 }
 
-fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topic, Refusal> {
-    let refuse = |code, message: &str| Refusal::new(code, message);
+fn find_topic<'a>(image: &'a Image, state: &DeleteTopicState) -> Result<&'a Topic, Rejection> {
+    let reject = |code, message: &str| Rejection::new(code, message);
     match (&state.name, state.topic_id.is_zero()) {
         (Some(_), false) => {
-            Err(refuse(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."))
+            Err(reject(ErrorCode::InvalidRequest, "You may not specify both topic name and topic id."))
         }
-        (None, true) => Err(refuse(ErrorCode::InvalidRequest, "Neither topic name nor id were specified.")),
+        (None, true) => Err(reject(ErrorCode::InvalidRequest, "Neither topic name nor id were specified.")),
         (Some(name), true) => image.topic(name).map(AsRef::as_ref).ok_or_else(unknown_topic),
         (None, false) => image
             .topic_by_id(state.topic_id)
             .map(AsRef::as_ref)
-            .ok_or_else(|| refuse(ErrorCode::UnknownTopicId, "This server does not host this topic ID.")),
+            .ok_or_else(|| reject(ErrorCode::UnknownTopicId, "This server does not host this topic ID.")),
     }
 }
 
-fn unknown_topic() -> Refusal {
-    Refusal::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
+fn unknown_topic() -> Rejection {
+    Rejection::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
 }
 
 /// Decides on a whole CreatePartitions request.
@@ -127,43 +127,46 @@ pub(super) fn create_partitions(
             if !answered.insert(topic.name.as_str()) {
                 continue;
             }
-            Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
+            Err(Rejection::new(ErrorCode::InvalidRequest, "Duplicate topic name."))
         } else {
             add_partitions(context, topic, &mut room, request.validate_only)
         };
         match outcome {
             Ok(mut made) => records.append(&mut made),
-            Err(refusal) => (result.error_code, result.error_message) = refusal.fields(),
+            Err(rejection) => (result.error_code, result.error_message) = rejection.fields(),
         }
         results.push(result);
     }
     let throttle_time_ms = context.throttle_time_ms;
-    Decision { records, answer: CreatePartitionsResponse { throttle_time_ms, results, ..Default::default() } }
+    Decision {
+        records,
+        response: CreatePartitionsResponse { throttle_time_ms, results, ..Default::default() },
+    }
 }
 
 fn add_partitions(
     context: &mut Context<'_>,
-    asked: &CreatePartitionsTopic,
+    requested: &CreatePartitionsTopic,
     room: &mut i64,
     validate_only: bool,
-) -> Result<Vec<MetadataRecord>, Refusal> {
-    context.authorization.topic(Operation::Alter, &asked.name)?;
-    let topic = context.image().topic(&asked.name).cloned().ok_or_else(unknown_topic)?;
+) -> Result<Vec<MetadataRecord>, Rejection> {
+    context.authorization.topic(Operation::Alter, &requested.name)?;
+    let topic = context.image().topic(&requested.name).cloned().ok_or_else(unknown_topic)?;
     let has = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-    let refuse = |message| Err(Refusal::new(ErrorCode::InvalidPartitions, message));
-    if asked.count == has {
-        return refuse(format!("Topic already has {has} partition(s)."));
+    let reject = |message| Err(Rejection::new(ErrorCode::InvalidPartitions, message));
+    if requested.count == has {
+        return reject(format!("Topic already has {has} partition(s)."));
     }
-    if asked.count < has {
-        let (name, count) = (&topic.name, asked.count);
-        return refuse(format!(
+    if requested.count < has {
+        let (name, count) = (&topic.name, requested.count);
+        return reject(format!(
             "The topic {name} currently has {has} partition(s); {count} would not be an increase."
         ));
     }
-    let more = (asked.count - has).unsigned_abs() as usize;
+    let more = (requested.count - has).unsigned_abs() as usize;
     *room -= more as i64;
     if *room < 0 {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::PolicyViolation,
             format!(
                 "Excessively large number of partitions per request: the limit is {PARTITIONS_PER_REQUEST_MAX}."
@@ -171,14 +174,14 @@ fn add_partitions(
         ));
     }
     let factor = topic.partitions.values().next().map_or(1, |partition| partition.replicas.len());
-    let replicas = match &asked.assignments {
+    let replicas = match &requested.assignments {
         Some(assignments) => {
             if assignments.len() != more {
                 let message = format!(
                     "Attempted to add {more} additional partition(s), but only {} assignment(s) were specified.",
                     assignments.len()
                 );
-                return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+                return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
             }
             for (number, assignment) in (has..).zip(assignments) {
                 check_manual(context.image(), number, &assignment.broker_ids, Some(factor))?;
@@ -200,10 +203,10 @@ fn add_partitions(
     Ok(records)
 }
 
-impl Answer for DeleteTopicsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for DeleteTopicsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for response in self.responses.iter_mut().filter(|response| response.error_code == 0) {
-            (response.error_code, response.error_message) = refusal.fields();
+            (response.error_code, response.error_message) = rejection.fields();
         }
     }
 
@@ -212,10 +215,10 @@ impl Answer for DeleteTopicsResponse {
     }
 }
 
-impl Answer for CreatePartitionsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for CreatePartitionsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for result in self.results.iter_mut().filter(|result| result.error_code == 0) {
-            (result.error_code, result.error_message) = refusal.fields();
+            (result.error_code, result.error_message) = rejection.fields();
         }
     }
 

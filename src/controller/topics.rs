@@ -15,7 +15,9 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::{TopicName, Uuid};
 
-use super::decision::{Answer, Context, Decision, Refusal, SETTINGS_BYTES_MAX, check_text, repeated};
+use super::decision::{
+    Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text, repeated,
+};
 use super::placement::{check_manual, default_directory, is_active, place};
 
 /// The most partitions that one request may make: they stand in one batch.
@@ -39,9 +41,9 @@ pub(super) fn create(
             // One answer stands for all entries of the name.
             (_, true) if !answered.insert(topic.name.as_str()) => continue,
             (_, true) => {
-                Err(Refusal::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
+                Err(Rejection::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
             }
-            (Some(refusal), _) => Err(refusal.clone()),
+            (Some(rejection), _) => Err(rejection.clone()),
             _ if may_all => create_one(context, topic, request.validate_only),
             _ => match context.authorization.topic(Operation::Create, &topic.name) {
                 Ok(_) => create_one(context, topic, request.validate_only),
@@ -53,14 +55,14 @@ pub(super) fn create(
                 records.append(&mut made);
                 result
             }
-            Err(refusal) => refused(&topic.name, &refusal),
+            Err(rejection) => rejected(&topic.name, &rejection),
         });
     }
     let throttle_time_ms = context.throttle_time_ms;
-    Decision { records, answer: CreateTopicsResponse { throttle_time_ms, topics, ..Default::default() } }
+    Decision { records, response: CreateTopicsResponse { throttle_time_ms, topics, ..Default::default() } }
 }
 
-fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<(), Refusal> {
+fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<(), Rejection> {
     let mut partitions = 0;
     let mut bytes = 0;
     for topic in &request.topics {
@@ -73,7 +75,7 @@ fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<
         bytes += topic.configs.iter().map(|config| config.name.len() + size(&config.value)).sum::<usize>();
     }
     if partitions > PARTITIONS_PER_REQUEST_MAX || bytes > SETTINGS_BYTES_MAX {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::PolicyViolation,
             format!(
                 "Excessively large number of partitions per request: {partitions} with {bytes} bytes of settings; \
@@ -84,13 +86,13 @@ fn check_size(request: &CreateTopicsRequest, default_partitions: i32) -> Result<
     Ok(())
 }
 
-type Made = (Vec<MetadataRecord>, CreatableTopicResult);
+type CreatedTopic = (Vec<MetadataRecord>, CreatableTopicResult);
 
 fn create_one(
     context: &mut Context<'_>,
     topic: &CreatableTopic,
     validate_only: bool,
-) -> Result<Made, Refusal> {
+) -> Result<CreatedTopic, Rejection> {
     let name = check_name(context.image(), &topic.name)?;
     let settings = check_settings(context, topic)?;
     let replicas = choose_replicas(context, topic)?;
@@ -98,7 +100,7 @@ fn create_one(
         Uuid::ZERO
     } else {
         context.charge(replicas.len())?;
-        (context.draw_id)()
+        (context.generate_id)()
     };
     let records = topic_records(context.image(), &name, topic_id, &settings, &replicas);
     let mut result = CreatableTopicResult {
@@ -125,20 +127,20 @@ fn create_one(
 }
 
 /// Legal, free, and not so like another that metric systems would take them for one.
-fn check_name(image: &Image, name: &str) -> Result<TopicName, Refusal> {
+fn check_name(image: &Image, name: &str) -> Result<TopicName, Rejection> {
     let name = TopicName::new(name)
-        .map_err(|error| Refusal::new(ErrorCode::InvalidTopicException, error.to_string()))?;
+        .map_err(|error| Rejection::new(ErrorCode::InvalidTopicException, error.to_string()))?;
     if name.as_str() == METADATA_TOPIC {
         let message = format!("Creation of internal topic {METADATA_TOPIC} is prohibited.");
-        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        return Err(Rejection::new(ErrorCode::InvalidRequest, message));
     }
     if image.topic(name.as_str()).is_some() {
         let message = format!("Topic '{name}' already exists.");
-        return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+        return Err(Rejection::new(ErrorCode::TopicAlreadyExists, message));
     }
     if let Some(other) = colliding(image, name.as_str()) {
         let message = format!("Topic '{name}' collides with existing topic: {other}");
-        return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
+        return Err(Rejection::new(ErrorCode::InvalidTopicException, message));
     }
     Ok(name)
 }
@@ -157,12 +159,12 @@ fn colliding<'a>(image: &'a Image, name: &str) -> Option<&'a TopicName> {
 fn check_settings(
     context: &Context<'_>,
     topic: &CreatableTopic,
-) -> Result<BTreeMap<String, String>, Refusal> {
+) -> Result<BTreeMap<String, String>, Rejection> {
     let mut settings = BTreeMap::new();
     for config in &topic.configs {
         let Some(value) = &config.value else {
             let message = format!("Null value not supported for topic configs: {}", config.name);
-            return Err(Refusal::new(ErrorCode::InvalidConfig, message));
+            return Err(Rejection::new(ErrorCode::InvalidConfig, message));
         };
         check_text(&config.name, value)?;
         settings.insert(config.name.to_string(), value.to_string());
@@ -171,7 +173,7 @@ fn check_settings(
     Ok(settings)
 }
 
-fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Refusal> {
+fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Rejection> {
     if !topic.assignments.is_empty() {
         return manual_replicas(context.image(), topic);
     }
@@ -185,19 +187,19 @@ fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<
     };
     if partitions <= 0 {
         let message = "Number of partitions was set to an invalid non-positive value.";
-        return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
+        return Err(Rejection::new(ErrorCode::InvalidPartitions, message));
     }
     if factor <= 0 {
         let message = "Replication factor was set to an invalid non-positive value.";
-        return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
+        return Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message));
     }
     let (partitions, factor) = (partitions.unsigned_abs() as usize, usize::from(factor.unsigned_abs()));
     place(context.builder.image(), partitions, factor, context.next_start)
 }
 
-fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Refusal> {
+fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>>, Rejection> {
     if topic.replication_factor != -1 || topic.num_partitions != -1 {
-        return Err(Refusal::new(
+        return Err(Rejection::new(
             ErrorCode::InvalidRequest,
             "A manual partition assignment was specified, but numPartitions and replicationFactor were not both \
              set to -1.",
@@ -212,12 +214,12 @@ fn manual_replicas(image: &Image, topic: &CreatableTopic) -> Result<Vec<Vec<i32>
                 "Found multiple manual partition assignments for partition {}",
                 assignment.partition_index
             );
-            return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+            return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
         }
     }
     if !by_number.keys().copied().eq(0..topic.assignments.len() as i32) {
         let message = "partitions should be a consecutive 0-based integer sequence";
-        return Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message));
+        return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
     }
     Ok(by_number.into_values().cloned().collect())
 }
@@ -276,8 +278,8 @@ fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<
     context.config.describe_topic(settings).into_iter().map(describe).collect()
 }
 
-fn refused(name: &Str, refusal: &Refusal) -> CreatableTopicResult {
-    let (error_code, error_message) = refusal.fields();
+fn rejected(name: &Str, rejection: &Rejection) -> CreatableTopicResult {
+    let (error_code, error_message) = rejection.fields();
     CreatableTopicResult {
         name: name.clone(),
         error_code,
@@ -289,10 +291,10 @@ fn refused(name: &Str, refusal: &Refusal) -> CreatableTopicResult {
     }
 }
 
-impl Answer for CreateTopicsResponse {
-    fn refuse(&mut self, refusal: &Refusal) {
+impl DecisionResponse for CreateTopicsResponse {
+    fn reject(&mut self, rejection: &Rejection) {
         for topic in self.topics.iter_mut().filter(|topic| topic.error_code == 0) {
-            *topic = refused(&topic.name, refusal);
+            *topic = rejected(&topic.name, rejection);
         }
     }
 

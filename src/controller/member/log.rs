@@ -19,8 +19,8 @@ use klamm_storage::{AppendError, Disk, DiskFile};
 use klamm_types::{Clock, LeaderEpoch, Offset, Uuid};
 
 use super::super::error::ControllerError;
-use super::super::found::{FoundMetadata, QUORUM_STATE_FILE};
-use super::super::metadata_log::{Home, MetadataLog};
+use super::super::metadata_log::{MetadataDir, MetadataLog};
+use super::super::preflight::{FoundMetadata, QUORUM_STATE_FILE};
 use super::super::quorum::{
     AppendRefused, ElectionState, Endpoint, EpochEnd, LogFailure, Membership, QuorumLog, ReplicaKey,
     SnapshotId, SnapshotPart, Voter, VoterSet,
@@ -62,7 +62,7 @@ pub(super) struct Opened {
 impl ReplicaLog {
     /// Opens the log of a node of a cluster. A new directory is formatted, and has no vote at first.
     pub(super) fn open(
-        home: &Home<'_>,
+        home: &MetadataDir<'_>,
         found: &FoundMetadata,
         configured: VoterSet,
         clock: Arc<dyn Clock>,
@@ -91,7 +91,7 @@ impl ReplicaLog {
         let mut image = Image::default();
         if let Some(id) = replayed.snapshot {
             let replay = log.load_snapshot(id)?;
-            log.cut_what_parts_from(id)?;
+            log.truncate_if_diverged(id)?;
             note_voters(&mut membership, id, &replay);
             image = replay.finish();
         }
@@ -108,7 +108,7 @@ impl ReplicaLog {
     /// Nobody else can truncate this log, so everything that [`FoundMetadata`] has replayed is committed and is not read
     /// a second time.
     pub(super) fn open_standalone(
-        home: &Home<'_>,
+        home: &MetadataDir<'_>,
         found: &FoundMetadata,
         endpoint: Endpoint,
         clock: Arc<dyn Clock>,
@@ -141,7 +141,7 @@ impl ReplicaLog {
     }
 
     /// A crash while a snapshot was taken over may have left a log that it does not follow from.
-    fn cut_what_parts_from(&mut self, id: Snapshot) -> Result<(), ControllerError> {
+    fn truncate_if_diverged(&mut self, id: Snapshot) -> Result<(), ControllerError> {
         let Some(last) = id.end_offset.0.checked_sub(1).filter(|last| *last >= self.start_offset().0) else {
             return Ok(());
         };

@@ -1,15 +1,15 @@
 //! A node of the quorum: one thread that owns the metadata log and its [`Quorum`]. What arrives, from the
 //! listener or from the way out ([`peers`]), and what time it is goes in; what is agreed on becomes images.
 //!
-//! In office ([`office`]) requests are decided on the image as it will be, appended, and answered once a majority has
+//! In office ([`active`]) requests are decided on the image as it will be, appended, and answered once a majority has
 //! them on disk. Whoever loses office throws that image away: only what was agreed on was ever published. A follower
 //! and an observer publish what the high watermark has passed. When the disk has failed the node falls silent.
 //!
 //! A standalone node is a quorum of one. It elects itself while it starts, and has no peers to call ([`standalone`]).
 
+mod active;
 mod describe;
 mod log;
-mod office;
 mod peers;
 mod standalone;
 mod start;
@@ -21,6 +21,7 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use active::ActiveTerm;
 pub use describe::QuorumDescription;
 use klamm_config::BrokerConfig;
 use klamm_metadata::snapshot::SnapshotId;
@@ -29,21 +30,20 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_types::{Clock, Offset, duration_of_ms};
 use log::ReplicaLog;
-use office::Office;
 use parking_lot::Mutex;
 pub use peers::describe_cluster;
 use peers::{Outgoing, Peers};
 pub use start::MemberOptions;
 use tokio::sync::oneshot;
 
-use super::decision::Refusal;
+use super::decision::Rejection;
 use super::error::ControllerError;
 use super::job::{Job, level_of};
+use super::metrics::Uncommitted;
 use super::quorum::{
     CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, VoterChangeRequest,
 };
-use super::snapshots::SnapshotFacts;
-use super::tally::Uncommitted;
+use super::snapshots::SnapshotInfo;
 use super::thread::{Command, Shared, write_snapshot};
 
 /// How many requests are taken before the log is written.
@@ -66,9 +66,9 @@ pub struct Leader {
 /// What is sent to the thread of a member.
 pub(super) enum MemberCommand {
     /// Another node asks.
-    Asked { request: Request, reply: oneshot::Sender<Response> },
+    Request { request: Request, reply: oneshot::Sender<Response> },
     /// What came of a call.
-    Answered { call: u64, result: Result<Response, CallFailure> },
+    Response { call: u64, result: Result<Response, CallFailure> },
     /// A change of the voters is asked for.
     ChangeVoters { request: VoterChangeRequest, reply: oneshot::Sender<Response> },
     /// How is the quorum?
@@ -81,7 +81,7 @@ pub(super) struct Member {
     shared: Arc<Shared>,
     /// All that was agreed on, as far as this node knows.
     image: Arc<Image>,
-    office: Option<Office>,
+    active: Option<ActiveTerm>,
     uncommitted: Uncommitted,
     /// What a log without features begins with.
     bootstrap: Vec<MetadataRecord>,
@@ -105,7 +105,7 @@ pub(super) struct Member {
 impl Member {
     /// Runs until every handle is gone or one asked for the end.
     pub(super) fn run(mut self, commands: &Receiver<Command>) {
-        self.settle();
+        self.process_events();
         self.maintain();
         loop {
             let received = match self.until_due() {
@@ -123,7 +123,7 @@ impl Member {
             }
             let now_ms = self.now_ms();
             self.guard(|member| member.quorum.tick(now_ms));
-            self.settle();
+            self.process_events();
         }
     }
 
@@ -149,7 +149,7 @@ impl Member {
         }
         if !group.is_empty() {
             // What has come meanwhile may have cost the office, or brought it.
-            self.settle();
+            self.process_events();
             self.decide(group);
         }
         shutdown
@@ -158,11 +158,11 @@ impl Member {
     fn take_member(&mut self, command: MemberCommand) {
         let now_ms = self.now_ms();
         match command {
-            MemberCommand::Asked { request, reply } => {
+            MemberCommand::Request { request, reply } => {
                 let token = self.token(reply);
                 self.guard(|member| member.quorum.request(now_ms, token, request));
             }
-            MemberCommand::Answered { call, result } => {
+            MemberCommand::Response { call, result } => {
                 self.guard(|member| member.quorum.response(now_ms, call, result));
             }
             MemberCommand::ChangeVoters { request, reply } => {
@@ -192,11 +192,11 @@ impl Member {
     /// `None` if nothing is scheduled, as on an idle standalone node.
     fn until_due(&self) -> Option<Duration> {
         let now_ms = self.now_ms();
-        let (quorum_ms, office_ms) = (self.quorum.deadline_ms(now_ms), self.office_deadline_ms());
-        if self.has_failed() || quorum_ms.min(office_ms) == i64::MAX {
+        let (quorum_ms, active_ms) = (self.quorum.deadline_ms(now_ms), self.active_deadline_ms());
+        if self.has_failed() || quorum_ms.min(active_ms) == i64::MAX {
             return None;
         }
-        let wait_ms = quorum_ms.saturating_sub(now_ms).min(office_ms.saturating_sub(self.clock.elapsed_ms()));
+        let wait_ms = quorum_ms.saturating_sub(now_ms).min(active_ms.saturating_sub(self.clock.elapsed_ms()));
         Some(duration_of_ms(wait_ms.clamp(1, WAIT_MS_MAX)))
     }
 
@@ -222,36 +222,36 @@ impl Member {
             why,
             "the metadata log failed; this node has left the quorum and rejects all metadata changes until it is restarted"
         );
-        let refusal = Refusal::new(
+        let rejection = Rejection::new(
             ErrorCode::KafkaStorageError,
             format!("The metadata log failed: {why}. Restart the node once its disk works."),
         );
-        let refusal = self.shared.failure.get_or_init(|| refusal);
-        if let Some(office) = self.office.take() {
-            office::refuse(office, refusal);
+        let rejection = self.shared.failure.get_or_init(|| rejection);
+        if let Some(active) = self.active.take() {
+            active::reject(active, rejection);
         }
         self.replies.clear();
-        self.tell_leader();
+        self.publish_leader();
     }
 
     /// Draws the conclusions of what has happened: sends, publishes, answers, takes or leaves office.
-    fn settle(&mut self) {
+    fn process_events(&mut self) {
         if self.has_failed() {
             return;
         }
         self.send_outputs();
-        self.leave_office();
+        self.deactivate();
         if let Err(error) = self.advance() {
             return self.fail(&error.to_string());
         }
-        self.take_office();
-        self.tick_office();
+        self.activate();
+        self.tick_active();
         // The only voter has committed what it has just appended.
         if let Err(error) = self.advance() {
             return self.fail(&error.to_string());
         }
         self.send_outputs();
-        self.tell_leader();
+        self.publish_leader();
     }
 
     fn send_outputs(&mut self) {
@@ -272,13 +272,13 @@ impl Member {
         }
     }
 
-    fn tell_leader(&self) {
+    fn publish_leader(&self) {
         let leadership = self.quorum.leadership();
         let leader = Leader {
             id: leadership.leader_id,
             epoch: leadership.epoch.0,
             endpoint: leadership.endpoint,
-            is_active: self.office.is_some(),
+            is_active: self.active.is_some(),
         };
         self.shared.leader.send_if_modified(|known| {
             let is_news = *known != leader;
@@ -302,17 +302,17 @@ impl Member {
         self.uncommitted.agreed(high_watermark, self.clock.elapsed(), &self.shared.tally);
         let published = self.image.end_offset();
         while let Some((image, jobs)) =
-            self.office.as_mut().and_then(|office| office.take_agreed(high_watermark))
+            self.active.as_mut().and_then(|active| active.take_agreed(high_watermark))
         {
             self.publish(image);
-            jobs.into_iter().for_each(|job| job.answer(None));
+            jobs.into_iter().for_each(|job| job.respond(None));
         }
-        let is_waiting = self.office.as_ref().is_some_and(Office::is_waiting);
+        let is_waiting = self.active.as_ref().is_some_and(ActiveTerm::is_waiting);
         if !is_waiting && self.image.end_offset() < high_watermark {
             let image = self.read_up_to(high_watermark)?;
             self.publish(Arc::new(image));
-            if let Some(office) = &mut self.office {
-                office.go_on_from(Arc::clone(&self.image));
+            if let Some(active) = &mut self.active {
+                active.go_on_from(Arc::clone(&self.image));
             }
         }
         if self.image.end_offset() > published {
@@ -368,7 +368,7 @@ impl Member {
         if self.writing.is_none()
             && is_new
             && !self.image.in_transaction()
-            && self.quorum.log().inner.asks_for_snapshot(age_ms)
+            && self.quorum.log().inner.is_snapshot_due(age_ms)
         {
             self.begin_snapshot(now_ms);
         }
@@ -385,7 +385,7 @@ impl Member {
         self.writing = write_snapshot(job, commands);
     }
 
-    fn take_snapshot(&mut self, id: SnapshotId, written: Result<SnapshotFacts, ControllerError>) {
+    fn take_snapshot(&mut self, id: SnapshotId, written: Result<SnapshotInfo, ControllerError>) {
         self.writing = None;
         match written {
             // One that was taken over from the leader meanwhile is newer.
@@ -402,7 +402,7 @@ impl Member {
 
     /// Resigns if another voter can take over, and closes the log.
     fn close(&mut self) -> Result<(), ControllerError> {
-        self.settle();
+        self.process_events();
         if let Some(writing) = self.writing.take() {
             // One that panicked has left a file that nobody reads.
             let _ = writing.join();
@@ -416,7 +416,7 @@ impl Member {
             self.guard(|member| member.quorum.resign(now_ms));
             self.send_outputs();
         }
-        self.leave_office();
+        self.deactivate();
         self.replies.clear();
         if let Some((peers, thread)) = self.peers.take() {
             // The last requests complete or time out.

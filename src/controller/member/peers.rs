@@ -44,18 +44,18 @@ pub(super) struct Outgoing {
 pub(super) type Peers = mpsc::UnboundedSender<Outgoing>;
 
 /// The way back to the thread that owns the quorum.
-type Answers = Weak<parking_lot::Mutex<Option<Sender<Command>>>>;
+type ResponseSender = Weak<parking_lot::Mutex<Option<Sender<Command>>>>;
 
 type Slot = Arc<Mutex<Option<Connection>>>;
 
-/// Starts the thread. Answers go to `answers`.
+/// Starts the thread. Answers go to `responses`.
 pub(super) fn spawn(
     cluster_id: Arc<str>,
     node_id: i32,
     request_timeout: Duration,
     clock: Arc<dyn Clock>,
     calls: ConnectionOptions,
-    answers: Answers,
+    responses: ResponseSender,
 ) -> Result<(Peers, JoinHandle<()>), ControllerError> {
     let system = |error: io::Error| {
         ControllerError::System(format!("cannot start the quorum network thread: {error}"))
@@ -71,7 +71,7 @@ pub(super) fn spawn(
     };
     let thread = std::thread::Builder::new()
         .name("quorum".to_owned())
-        .spawn(move || runtime.block_on(run(receiver, options, cluster_id, answers)))
+        .spawn(move || runtime.block_on(run(receiver, options, cluster_id, responses)))
         .map_err(system)?;
     Ok((sender, thread))
 }
@@ -80,7 +80,7 @@ async fn run(
     mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
     options: ConnectionOptions,
     cluster_id: Arc<str>,
-    answers: Answers,
+    responses: ResponseSender,
 ) {
     let mut slots: HashMap<(String, u16), Slot> = HashMap::new();
     let is_foreign = Arc::new(AtomicBool::new(false));
@@ -88,11 +88,11 @@ async fn run(
     while let Some(Outgoing { call, endpoint, request }) = outgoing.recv().await {
         let slot = slots.entry((endpoint.host.clone(), endpoint.port)).or_default();
         let (slot, options) = (Arc::clone(slot), options.clone());
-        let (cluster_id, answers) = (Arc::clone(&cluster_id), Weak::clone(&answers));
+        let (cluster_id, responses) = (Arc::clone(&cluster_id), Weak::clone(&responses));
         let is_foreign = Arc::clone(&is_foreign);
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
-            let result = ask(&slot, &endpoint, &options, &cluster_id, &request).await;
+            let result = send_request(&slot, &endpoint, &options, &cluster_id, &request).await;
             let is_refused =
                 result.as_ref().is_ok_and(|answer| answer.error() == ErrorCode::InconsistentClusterId);
             if is_refused && !is_foreign.swap(true, Ordering::Relaxed) {
@@ -110,8 +110,8 @@ async fn run(
                 _ => CallFailure::Lost,
             });
             // Nobody waits where the node has ended meanwhile.
-            if let Some(answers) = answers.upgrade().and_then(|answers| answers.lock().clone()) {
-                let _ = answers.send(Command::Member(MemberCommand::Answered { call, result }));
+            if let Some(responses) = responses.upgrade().and_then(|responses| responses.lock().clone()) {
+                let _ = responses.send(Command::Member(MemberCommand::Response { call, result }));
             }
         });
     }
@@ -143,7 +143,7 @@ pub async fn describe_cluster(connection: &Connection) -> Result<DescribeCluster
 }
 
 /// One request over the connection to `endpoint`, which is made where there is none.
-async fn ask(
+async fn send_request(
     slot: &Slot,
     endpoint: &Endpoint,
     options: &ConnectionOptions,
@@ -161,18 +161,18 @@ async fn ask(
         }
     };
     match request {
-        Request::Vote(asked) => {
-            Ok(vote::answered(&connection.call(&vote::request(asked, cluster_id)).await?))
+        Request::Vote(requested) => {
+            Ok(vote::answered(&connection.call(&vote::request(requested, cluster_id)).await?))
         }
-        Request::BeginEpoch(asked) => {
-            Ok(begin::answered(&connection.call(&begin::request(asked, cluster_id)).await?))
+        Request::BeginEpoch(requested) => {
+            Ok(begin::answered(&connection.call(&begin::request(requested, cluster_id)).await?))
         }
-        Request::EndEpoch(asked) => {
-            Ok(end::answered(&connection.call(&end::request(asked, cluster_id)).await?))
+        Request::EndEpoch(requested) => {
+            Ok(end::answered(&connection.call(&end::request(requested, cluster_id)).await?))
         }
-        Request::Fetch(asked) => {
+        Request::Fetch(requested) => {
             let version = connection.version_of::<FetchRequest>(i16::MAX)?;
-            let mut request = fetch::request(asked, cluster_id);
+            let mut request = fetch::request(requested, cluster_id);
             // One of the two places says who fetches.
             if version >= REPLICA_STATE_FROM {
                 request.replica_id = -1;
@@ -182,15 +182,15 @@ async fn ask(
             let pending = connection.start(&request, version, options.request_timeout)?;
             Ok(fetch::answered(&pending.answer().await?))
         }
-        Request::FetchSnapshot(asked) => {
-            Ok(snapshot::answered(&connection.call(&snapshot::request(asked, cluster_id)).await?))
+        Request::FetchSnapshot(requested) => {
+            Ok(snapshot::answered(&connection.call(&snapshot::request(requested, cluster_id)).await?))
         }
-        Request::UpdateVoter(asked) => {
-            Ok(update::answered(&connection.call(&update::request(asked, cluster_id)).await?))
+        Request::UpdateVoter(requested) => {
+            Ok(update::answered(&connection.call(&update::request(requested, cluster_id)).await?))
         }
-        Request::AddVoter(asked) => {
+        Request::AddVoter(requested) => {
             let version = connection.version_of::<AddRaftVoterRequest>(i16::MAX)?;
-            let request = add::request(asked, cluster_id, version);
+            let request = add::request(requested, cluster_id, version);
             let pending = connection.start(&request, version, options.request_timeout)?;
             Ok(add::answered(&pending.answer().await?))
         }

@@ -6,9 +6,9 @@ use klamm_metadata::record::LEVEL_CONTROLLER_REGISTRATION;
 use tokio::sync::oneshot;
 
 use super::super::brokers::{
-    NodeIdentity, elect_after_return, fence, register_broker, register_controller, unfence,
+    NodeIdentity, elect_after_restart, fence, register_broker, register_controller, unfence,
 };
-use super::super::decision::{Answer, Context, Decision, Refusal};
+use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::super::error::ControllerError;
 use super::super::job::{Job, Pending, level_of};
 use super::Member;
@@ -16,16 +16,16 @@ use super::Member;
 /// Yields the records of one batch.
 type Step = Box<dyn Fn(&Context<'_>) -> Vec<MetadataRecord> + Send>;
 
-impl Answer for Result<(), Refusal> {
-    fn refuse(&mut self, refusal: &Refusal) {
-        *self = Err(refusal.clone());
+impl DecisionResponse for Result<(), Rejection> {
+    fn reject(&mut self, rejection: &Rejection) {
+        *self = Err(rejection.clone());
     }
 }
 
 impl Member {
     /// Becomes the active controller, registers and unfences the broker, and elects it for its partitions.
     pub(super) fn register_own_broker(&mut self, node: NodeIdentity) -> Result<(), ControllerError> {
-        self.settle();
+        self.process_events();
         let node_id = node.node_id;
         let registered = self.image.broker(node_id).map(|broker| broker.epoch);
         let was_clean = node.clean_broker_epoch.is_some() && node.clean_broker_epoch == registered;
@@ -39,7 +39,7 @@ impl Member {
                 Vec::from_iter(context.image().broker(node_id).map(|broker| unfence(node_id, broker.epoch)))
             }),
             Box::new(move |context| {
-                elect_after_return(context.image(), context.static_config, &node, was_clean)
+                elect_after_restart(context.image(), context.static_config, &node, was_clean)
             }),
         ])
     }
@@ -67,10 +67,10 @@ impl Member {
     fn commit(&mut self, steps: Vec<Step>) -> Result<(), ControllerError> {
         let (jobs, results): (Vec<_>, Vec<_>) = steps.into_iter().map(job_of).unzip();
         self.decide(jobs);
-        self.settle();
+        self.process_events();
         self.check_log()?;
         results.into_iter().try_for_each(|mut result| match result.try_recv() {
-            Ok(result) => result.map_err(|refusal| ControllerError::Record(refusal.message)),
+            Ok(result) => result.map_err(|rejection| ControllerError::Record(rejection.message)),
             Err(_) => {
                 Err(ControllerError::System("the only voter is not the leader of its quorum".to_owned()))
             }
@@ -78,12 +78,12 @@ impl Member {
     }
 }
 
-fn job_of(step: Step) -> (Box<dyn Job>, oneshot::Receiver<Result<(), Refusal>>) {
+fn job_of(step: Step) -> (Box<dyn Job>, oneshot::Receiver<Result<(), Rejection>>) {
     let (reply, result) = oneshot::channel();
     let decide = move |context: &mut Context<'_>| {
         let records = step(context);
-        let answer = context.apply(&records);
-        Decision { records: if answer.is_ok() { records } else { Vec::new() }, answer }
+        let response = context.apply(&records);
+        Decision { records: if response.is_ok() { records } else { Vec::new() }, response }
     };
     (Box::new(Pending::new(decide, reply)), result)
 }

@@ -12,13 +12,13 @@ use tokio::sync::oneshot;
 use super::super::brokers::{NodeIdentity, feature_records};
 use super::super::error::ControllerError;
 use super::super::forward::Channel;
-use super::super::found::FoundMetadata;
-use super::super::metadata_log::Home;
+use super::super::metadata_log::MetadataDir;
+use super::super::metrics::Uncommitted;
+use super::super::preflight::FoundMetadata;
 use super::super::quorum::{
     Endpoint, Quorum, QuorumOptions, QuorumSettings, ReplicaKey, Request, Response, Voter, VoterChangeRequest,
 };
 use super::super::quorum_state::QuorumState;
-use super::super::tally::Uncommitted;
 use super::super::thread::{Command, ControllerThread, Shared};
 use super::super::{Commands, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
@@ -56,7 +56,7 @@ fn open_log(
     options: &ControllerOptions,
     cluster: Option<&MemberOptions>,
 ) -> Result<Opened, ControllerError> {
-    let home = Home {
+    let home = MetadataDir {
         is_clean: options.clean_broker_epoch.is_some(),
         home: &options.home,
         claimant: &options.claimant(),
@@ -122,7 +122,7 @@ impl Member {
             shared,
             config: image.broker_config(&options.config, options.node_id).into(),
             image,
-            office: None,
+            active: None,
             uncommitted: Uncommitted::default(),
             bootstrap: found.bootstrap.clone().unwrap_or_else(|| feature_records().collect()),
             static_config: Arc::clone(&options.config),
@@ -191,7 +191,7 @@ impl Controller {
 
     /// Handles another node's request. `None` if this node is standalone, or has left the quorum.
     pub async fn quorum_request(&self, request: Request) -> Option<Response> {
-        self.cluster_request(|reply| MemberCommand::Asked { request, reply }).await
+        self.cluster_request(|reply| MemberCommand::Request { request, reply }).await
     }
 
     /// Changes the set of voters, if this node leads. `None` as for [`Controller::quorum_request`].
@@ -213,8 +213,8 @@ impl Controller {
 
     /// The state of the quorum as far as this node knows it. `None` after shutdown.
     pub async fn describe_quorum(&self) -> Option<QuorumDescription> {
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.send(Command::Member(MemberCommand::Describe(reply)));
-        answer.await.ok()
+        response.await.ok()
     }
 }

@@ -53,7 +53,7 @@ enum Kind {
 #[derive(Debug)]
 enum Stage {
     /// The new voter is asked what it supports.
-    Asking { voter: Voter, ack_when_committed: bool },
+    CheckingVersions { voter: Voter, ack_when_committed: bool },
     /// The record ends before this offset, and waits for a majority.
     Committing { end_offset: Offset },
 }
@@ -91,13 +91,13 @@ impl<L: QuorumLog> Quorum<L> {
     ) -> Result<(), LogFailure> {
         let checked = self.check_change().and_then(|()| self.check_request(now_ms, &request));
         if let Err((error, message)) = checked {
-            self.answer(token, Response::VoterChange { error, message: Some(message) });
+            self.respond(token, Response::VoterChange { error, message: Some(message) });
             return Ok(());
         }
         match request {
             VoterChangeRequest::Add { voter, timeout_ms, ack_when_committed } => {
                 let deadline_ms = now_ms.saturating_add(timeout_ms.max(1));
-                let stage = Stage::Asking { voter, ack_when_committed };
+                let stage = Stage::CheckingVersions { voter, ack_when_committed };
                 self.set_change(Change { token: Some(token), kind: Kind::Change, stage, deadline_ms });
             }
             VoterChangeRequest::Remove { key } => {
@@ -110,7 +110,7 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// What has to hold before any change.
     fn check_change(&self) -> Result<(), Refused> {
-        let Role::Leader(office) = &self.role else {
+        let Role::Leader(leader_state) = &self.role else {
             return Err((ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader.".to_owned()));
         };
         if self.membership.kraft_version() < 1 {
@@ -118,10 +118,10 @@ impl<L: QuorumLog> Quorum<L> {
                            kraft.version to 1 first.";
             return Err((ErrorCode::UnsupportedVersion, message.to_owned()));
         }
-        let committed = self.high_watermark.filter(|known| *known > office.epoch_start);
+        let committed = self.high_watermark.filter(|known| *known > leader_state.epoch_start);
         let is_settled = committed
             .is_some_and(|known| self.membership.voters_offset().is_none_or(|offset| offset < known));
-        if office.change.is_some() || !is_settled {
+        if leader_state.change.is_some() || !is_settled {
             let message =
                 "Another voter change, or the leader's first record, is not committed yet. Try again.";
             return Err((ErrorCode::RequestTimedOut, message.to_owned()));
@@ -161,13 +161,13 @@ impl<L: QuorumLog> Quorum<L> {
                     let message = format!("Node {} is the only voter.", key.id);
                     return Err((ErrorCode::InvalidRequest, message));
                 }
-                self.check_rest(now_ms, &voters.without(key.id))
+                self.check_remaining_voters(now_ms, &voters.without(key.id))
             }
         }
     }
 
     /// Those who stay must be able to go on without the one that leaves.
-    fn check_rest(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Refused> {
+    fn check_remaining_voters(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Refused> {
         let has_log =
             |voter: &&Voter| voter.key.matches(&self.local) || self.is_caught_up(now_ms, &voter.key);
         let (count, majority) = (rest.iter().filter(has_log).count(), rest.majority());
@@ -182,17 +182,17 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     fn is_caught_up(&self, now_ms: i64, key: &ReplicaKey) -> bool {
-        let Role::Leader(office) = &self.role else { return false };
+        let Role::Leader(leader_state) = &self.role else { return false };
         // Of one that has been silent for longer nobody knows whether it still has its directory.
         let silent_ms_max = 2 * self.settings.fetch_timeout_ms;
-        office.replicas.get(key).is_some_and(|progress| {
+        leader_state.replicas.get(key).is_some_and(|progress| {
             progress.last_caught_up_ms >= 0 && now_ms - progress.last_fetch_ms < silent_ms_max
         })
     }
 
     fn set_change(&mut self, change: Change) {
-        if let Role::Leader(office) = &mut self.role {
-            office.change = Some(change);
+        if let Role::Leader(leader_state) = &mut self.role {
+            leader_state.change = Some(change);
         }
     }
 
@@ -215,18 +215,18 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     pub(super) fn tick_change(&mut self, now_ms: i64) -> Result<(), LogFailure> {
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
-        let Some(change) = &office.change else { return Ok(()) };
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
+        let Some(change) = &leader_state.change else { return Ok(()) };
         if change.deadline_ms <= now_ms {
-            let Some(change) = office.change.take() else { return Ok(()) };
+            let Some(change) = leader_state.change.take() else { return Ok(()) };
             let message = match &change.stage {
-                Stage::Asking { voter, .. } => unreachable_voter(voter, CallFailure::Lost),
+                Stage::CheckingVersions { voter, .. } => unreachable_voter(voter, CallFailure::Lost),
                 Stage::Committing { .. } => "The change was not committed in time.".to_owned(),
             };
-            self.give_up_change(&change, ErrorCode::RequestTimedOut, &message);
+            self.abort_change(&change, ErrorCode::RequestTimedOut, &message);
             return Ok(());
         }
-        if let Stage::Asking { voter, .. } = &change.stage
+        if let Stage::CheckingVersions { voter, .. } = &change.stage
             && let Some(endpoint) = voter.endpoints.first().cloned()
         {
             let id = voter.key.id;
@@ -236,58 +236,57 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// A call to `target` has failed. If that is the voter to be added, the change ends at once, as in Kafka.
-    pub(super) fn new_voter_unanswered(&mut self, target: i32, failure: CallFailure) {
-        let Role::Leader(office) = &mut self.role else { return };
-        let message = match &office.change {
-            Some(Change { kind: Kind::Change, stage: Stage::Asking { voter, .. }, .. })
+    pub(super) fn handle_new_voter_failure(&mut self, target: i32, failure: CallFailure) {
+        let Role::Leader(leader_state) = &mut self.role else { return };
+        let message = match &leader_state.change {
+            Some(Change { kind: Kind::Change, stage: Stage::CheckingVersions { voter, .. }, .. })
                 if voter.key.id == target =>
             {
                 unreachable_voter(voter, failure)
             }
             _ => return,
         };
-        if let Some(change) = office.change.take() {
-            self.give_up_change(&change, ErrorCode::RequestTimedOut, &message);
+        if let Some(change) = leader_state.change.take() {
+            self.abort_change(&change, ErrorCode::RequestTimedOut, &message);
         }
     }
 
     /// The voter to be added says what it supports.
-    pub(super) fn versions_answered(
+    pub(super) fn handle_api_versions_response(
         &mut self,
         now_ms: i64,
         target: i32,
         error: ErrorCode,
         kraft_versions: (i16, i16),
     ) -> Result<(), LogFailure> {
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         let is_asked = matches!(
-            &office.change,
-            Some(Change { stage: Stage::Asking { voter, .. }, .. }) if voter.key.id == target
+            &leader_state.change,
+            Some(Change { stage: Stage::CheckingVersions { voter, .. }, .. }) if voter.key.id == target
         );
         if !is_asked || error != ErrorCode::None {
             self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
             return Ok(());
         }
-        let Some(change) = office.change.take() else { return Ok(()) };
-        let still_there =
-            matches!(&change.stage, Stage::Asking { voter, .. } if self.is_caught_up(now_ms, &voter.key));
+        let Some(change) = leader_state.change.take() else { return Ok(()) };
+        let still_there = matches!(&change.stage, Stage::CheckingVersions { voter, .. } if self.is_caught_up(now_ms, &voter.key));
         if !still_there {
             let message = format!("Node {target} no longer fetches from this leader.");
-            self.give_up_change(&change, ErrorCode::RequestTimedOut, &message);
+            self.abort_change(&change, ErrorCode::RequestTimedOut, &message);
             return Ok(());
         }
         let needed = self.membership.kraft_version();
         if kraft_versions.0 > needed || kraft_versions.1 < needed {
             let message = format!("Node {target} does not support kraft.version {needed}.");
-            self.give_up_change(&change, ErrorCode::InvalidRequest, &message);
+            self.abort_change(&change, ErrorCode::InvalidRequest, &message);
             return Ok(());
         }
-        let Stage::Asking { voter, ack_when_committed } = change.stage else { return Ok(()) };
+        let Stage::CheckingVersions { voter, ack_when_committed } = change.stage else { return Ok(()) };
         let voters = self.membership.voters().with(Voter { kraft_versions, ..voter });
         let token = change.token.filter(|_| ack_when_committed);
         self.write_voters(now_ms, token, Kind::Change, &voters, change.deadline_ms)?;
         if let (false, Some(token)) = (ack_when_committed, change.token) {
-            self.answer(token, Response::VoterChange { error: ErrorCode::None, message: None });
+            self.respond(token, Response::VoterChange { error: ErrorCode::None, message: None });
         }
         Ok(())
     }
@@ -297,13 +296,13 @@ impl<L: QuorumLog> Quorum<L> {
         let high_watermark = self.high_watermark.unwrap_or(Offset::UNKNOWN);
         let leads_on = self.membership.voters().contains(&self.local);
         let settled = self.membership.voters_offset().is_none_or(|offset| offset < high_watermark);
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         let is_done = matches!(
-            &office.change,
+            &leader_state.change,
             Some(Change { stage: Stage::Committing { end_offset }, .. }) if *end_offset <= high_watermark
         );
-        if is_done && let Some(change) = office.change.take() {
-            self.answer_change(&change, ErrorCode::None, None);
+        if is_done && let Some(change) = leader_state.change.take() {
+            self.respond_to_change(&change, ErrorCode::None, None);
         }
         if !leads_on && settled {
             // It has led its own removal to the end.
@@ -312,7 +311,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    pub(super) fn update_voter_requested(
+    pub(super) fn handle_update_voter_request(
         &mut self,
         now_ms: i64,
         token: u64,
@@ -320,7 +319,7 @@ impl<L: QuorumLog> Quorum<L> {
     ) -> Result<(), LogFailure> {
         if let Some(error) = self.not_leading_in(update.epoch) {
             let leadership = self.leadership();
-            self.answer(token, Response::UpdateVoter { error, leadership });
+            self.respond(token, Response::UpdateVoter { error, leadership });
             return Ok(());
         }
         let error = match self.check_change() {
@@ -332,48 +331,51 @@ impl<L: QuorumLog> Quorum<L> {
                     let voters = self.membership.voters().with(update.voter);
                     return self.write_voters(now_ms, Some(token), Kind::Update, &voters, i64::MAX);
                 }
-                Some(_) | None if !self.may_take_place(now_ms, &update.voter.key) => ErrorCode::VoterNotFound,
+                Some(_) | None if !self.may_replace_voter(now_ms, &update.voter.key) => {
+                    ErrorCode::VoterNotFound
+                }
                 Some(known) => {
                     let voters = self.membership.voters().without(known.key.id);
                     return self.write_voters(now_ms, Some(token), Kind::Update, &voters, i64::MAX);
                 }
                 None => {
                     let deadline_ms = now_ms + self.settings.request_timeout_ms;
-                    let stage = Stage::Asking { voter: update.voter, ack_when_committed: true };
+                    let stage = Stage::CheckingVersions { voter: update.voter, ack_when_committed: true };
                     self.set_change(Change { token: Some(token), kind: Kind::Update, stage, deadline_ms });
                     return Ok(());
                 }
             },
         };
         let leadership = self.leadership();
-        self.answer(token, Response::UpdateVoter { error, leadership });
+        self.respond(token, Response::UpdateVoter { error, leadership });
         Ok(())
     }
 
     /// Whether `key`, which does not vote, may come to vote by saying that it is its node's voter: a directory that never
     /// voted, in the place of one that has been silent for long. First that one is removed, then, asked again, the new
     /// one is added: sets of voters that follow each other differ by one.
-    fn may_take_place(&self, now_ms: i64, key: &ReplicaKey) -> bool {
-        let Role::Leader(office) = &self.role else { return false };
+    fn may_replace_voter(&self, now_ms: i64, key: &ReplicaKey) -> bool {
+        let Role::Leader(leader_state) = &self.role else { return false };
         let is_new = !key.directory_id.is_zero() && !self.membership.has_known(key);
         let is_free = self.membership.voters().get(key.id).is_none_or(|known| {
-            let heard_ms = office.progress(&known.key).map_or(office.began_ms, |it| it.last_fetch_ms);
+            let heard_ms =
+                leader_state.progress(&known.key).map_or(leader_state.began_ms, |it| it.last_fetch_ms);
             now_ms - heard_ms >= SILENT_FETCH_TIMEOUTS * self.settings.fetch_timeout_ms
-                && self.check_rest(now_ms, &self.membership.voters().without(key.id)).is_ok()
+                && self.check_remaining_voters(now_ms, &self.membership.voters().without(key.id)).is_ok()
         });
         is_new && is_free && self.is_caught_up(now_ms, key)
     }
 
-    pub(super) fn give_up_change(&mut self, change: &Change, error: ErrorCode, message: &str) {
-        self.answer_change(change, error, Some(message.to_owned()));
+    pub(super) fn abort_change(&mut self, change: &Change, error: ErrorCode, message: &str) {
+        self.respond_to_change(change, error, Some(message.to_owned()));
     }
 
-    fn answer_change(&mut self, change: &Change, error: ErrorCode, message: Option<String>) {
+    fn respond_to_change(&mut self, change: &Change, error: ErrorCode, message: Option<String>) {
         let Some(token) = change.token else { return };
         let response = match change.kind {
             Kind::Change => Response::VoterChange { error, message },
             Kind::Update => Response::UpdateVoter { error, leadership: self.leadership() },
         };
-        self.answer(token, response);
+        self.respond(token, response);
     }
 }

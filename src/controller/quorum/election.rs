@@ -5,25 +5,25 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::log::{ElectionState, LogFailure, QuorumLog};
 use super::message::{BeginEpoch, EndEpoch, EpochEnd, Leadership, Request, Response, Vote};
-use super::role::{Ballot, Following, Role};
+use super::role::{Ballot, FollowerState, Role};
 use super::voters::{Endpoint, ReplicaKey};
 use super::{CallFailure, Quorum};
 
 /// How often a node that has no vote yet looks for the other voters.
-const MEETING_BACKOFF_MS: i64 = 100;
+const DISCOVERY_BACKOFF_MS: i64 = 100;
 
 impl<L: QuorumLog> Quorum<L> {
     /// Answers a request for a vote.
-    pub(super) fn vote_requested(&mut self, now_ms: i64, vote: &Vote) -> Result<Response, LogFailure> {
+    pub(super) fn handle_vote_request(&mut self, now_ms: i64, vote: &Vote) -> Result<Response, LogFailure> {
         if vote.epoch < self.state.epoch {
             self.meet(now_ms, vote)?;
-            return Ok(self.vote_answer(ErrorCode::FencedLeaderEpoch, false));
+            return Ok(self.vote_response(ErrorCode::FencedLeaderEpoch, false));
         }
         if !vote.voter.matches(&self.local) && vote.voter.id >= 0 {
-            return Ok(self.vote_answer(ErrorCode::InvalidVoterKey, false));
+            return Ok(self.vote_response(ErrorCode::InvalidVoterKey, false));
         }
-        if self.is_stranger(vote.candidate.id, vote.epoch) {
-            return Ok(self.vote_answer(ErrorCode::None, false));
+        if self.is_unknown_voter(vote.candidate.id, vote.epoch) {
+            return Ok(self.vote_response(ErrorCode::None, false));
         }
         if vote.epoch > self.state.epoch {
             self.become_unattached(now_ms, vote.epoch)?;
@@ -34,15 +34,15 @@ impl<L: QuorumLog> Quorum<L> {
             self.state.voted = Some(vote.candidate);
             self.store()?;
             // Whoever has just given its vote does not stand before the other has had its time.
-            let election_deadline_ms = now_ms + self.draw_election_timeout();
+            let election_deadline_ms = now_ms + self.random_election_timeout();
             self.change_role(Role::Unattached { election_deadline_ms });
         }
-        Ok(self.vote_answer(ErrorCode::None, granted))
+        Ok(self.vote_response(ErrorCode::None, granted))
     }
 
     /// Whether a node that is no voter here speaks of a later epoch while all is well. A voter that was added since, and
     /// is one already elsewhere, is heard once this node hears no leader any more.
-    fn is_stranger(&self, id: i32, epoch: LeaderEpoch) -> bool {
+    fn is_unknown_voter(&self, id: i32, epoch: LeaderEpoch) -> bool {
         let hears_leader = match &self.role {
             Role::Leader(_) => true,
             Role::Follower(following) => following.has_fetched,
@@ -51,7 +51,7 @@ impl<L: QuorumLog> Quorum<L> {
         hears_leader && epoch > self.state.epoch && self.membership.voters().get(id).is_none()
     }
 
-    fn vote_answer(&self, error: ErrorCode, granted: bool) -> Response {
+    fn vote_response(&self, error: ErrorCode, granted: bool) -> Response {
         Response::Vote { error, leadership: self.leadership(), granted }
     }
 
@@ -93,14 +93,14 @@ impl<L: QuorumLog> Quorum<L> {
             self.may_vote = true;
             if let Role::Unattached { election_deadline_ms } = &mut self.role {
                 // All that start together have their turn at different times.
-                *election_deadline_ms = now_ms + self.draw.below(self.settings.election_timeout_ms / 2);
+                *election_deadline_ms = now_ms + self.random.below(self.settings.election_timeout_ms / 2);
             }
         }
         Ok(())
     }
 
     /// What came of asking for a vote.
-    pub(super) fn vote_answered(
+    pub(super) fn handle_vote_response(
         &mut self,
         now_ms: i64,
         target: i32,
@@ -115,7 +115,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
         if let Role::Unattached { .. } = self.role {
             // A node without a vote looks again after a while.
-            self.calls.back_off(target, now_ms + MEETING_BACKOFF_MS);
+            self.calls.back_off(target, now_ms + DISCOVERY_BACKOFF_MS);
             return Ok(());
         }
         let ballot = match &mut self.role {
@@ -144,7 +144,7 @@ impl<L: QuorumLog> Quorum<L> {
                     return self.become_candidate(now_ms);
                 }
                 if count(&ballot.refused) > all - majority {
-                    return self.give_up_prospect(now_ms);
+                    return self.abandon_pre_vote(now_ms);
                 }
             }
             Role::Candidate { ballot, backoff_until_ms, .. } => {
@@ -153,7 +153,7 @@ impl<L: QuorumLog> Quorum<L> {
                     return self.become_leader(now_ms, &granting);
                 }
                 if count(&ballot.refused) > all - majority && backoff_until_ms.is_none() {
-                    let backoff_ms = 1 + self.draw.below(self.settings.election_backoff_ms_max);
+                    let backoff_ms = 1 + self.random.below(self.settings.election_backoff_ms_max);
                     *backoff_until_ms = Some(now_ms + backoff_ms);
                 }
             }
@@ -163,12 +163,16 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The leader says that it leads.
-    pub(super) fn leader_began(&mut self, now_ms: i64, begin: &BeginEpoch) -> Result<Response, LogFailure> {
+    pub(super) fn handle_begin_epoch_request(
+        &mut self,
+        now_ms: i64,
+        begin: &BeginEpoch,
+    ) -> Result<Response, LogFailure> {
         let error = if begin.epoch < self.state.epoch {
             ErrorCode::FencedLeaderEpoch
         } else if begin.voter.id >= 0 && !begin.voter.matches(&self.local) {
             ErrorCode::InvalidVoterKey
-        } else if self.is_stranger(begin.leader_id, begin.epoch) {
+        } else if self.is_unknown_voter(begin.leader_id, begin.epoch) {
             ErrorCode::InconsistentVoterSet
         } else {
             let endpoint = begin.leader_endpoints.first().cloned();
@@ -180,12 +184,16 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// The leader says that it leads no more: whoever has most of the log stands first.
-    pub(super) fn leader_ended(&mut self, now_ms: i64, end: &EndEpoch) -> Result<Response, LogFailure> {
+    pub(super) fn handle_end_epoch_request(
+        &mut self,
+        now_ms: i64,
+        end: &EndEpoch,
+    ) -> Result<Response, LogFailure> {
         if end.epoch < self.state.epoch {
             let leadership = self.leadership();
             return Ok(Response::EndEpoch { error: ErrorCode::FencedLeaderEpoch, leadership });
         }
-        if self.is_stranger(end.leader_id, end.epoch) {
+        if self.is_unknown_voter(end.leader_id, end.epoch) {
             let leadership = self.leadership();
             return Ok(Response::EndEpoch { error: ErrorCode::InconsistentVoterSet, leadership });
         }
@@ -196,7 +204,7 @@ impl<L: QuorumLog> Quorum<L> {
             Some(0) => 0,
             Some(place) => {
                 let step_ms = self.settings.retry_backoff_ms << place.min(10);
-                step_ms.min(self.settings.election_backoff_ms_max) + self.draw.below(step_ms)
+                step_ms.min(self.settings.election_backoff_ms_max) + self.random.below(step_ms)
             }
             None => self.settings.election_backoff_ms_max,
         };
@@ -234,15 +242,15 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Nothing came back from a node.
-    pub(super) fn unanswered(&mut self, now_ms: i64, target: i32, failure: CallFailure) {
-        self.new_voter_unanswered(target, failure);
+    pub(super) fn handle_call_failure(&mut self, now_ms: i64, target: i32, failure: CallFailure) {
+        self.handle_new_voter_failure(target, failure);
         if let Role::Follower(following) = &mut self.role
             && following.leader_id == target
             && failure == CallFailure::Refused
         {
             // The leader's process is gone: no need to wait for a timeout. Whoever can still reach it refuses the
             // pre-vote, so this costs nothing where it is wrong.
-            let soon_ms = now_ms + self.draw.below(self.settings.election_timeout_ms / 4);
+            let soon_ms = now_ms + self.random.below(self.settings.election_timeout_ms / 4);
             following.fetch_deadline_ms = following.fetch_deadline_ms.min(soon_ms);
             following.has_fetched = false;
         }
@@ -273,7 +281,7 @@ impl<L: QuorumLog> Quorum<L> {
             self.ask_for_votes(now_ms, true, &Ballot::default());
             return Ok(());
         }
-        self.look_for_leader(now_ms);
+        self.discover_leader(now_ms);
         Ok(())
     }
 
@@ -281,7 +289,7 @@ impl<L: QuorumLog> Quorum<L> {
         match &mut self.role {
             Role::Prospective { ballot, election_deadline_ms, .. } => {
                 if *election_deadline_ms <= now_ms {
-                    return self.give_up_prospect(now_ms);
+                    return self.abandon_pre_vote(now_ms);
                 }
                 let ballot = std::mem::take(ballot);
                 self.ask_for_votes(now_ms, true, &ballot);
@@ -306,7 +314,9 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     pub(super) fn tick_resigned(&mut self, now_ms: i64) -> Result<(), LogFailure> {
-        let Role::Resigned { election_deadline_ms, preferred, untold } = &self.role else { return Ok(()) };
+        let Role::Resigned { election_deadline_ms, preferred, unacknowledged } = &self.role else {
+            return Ok(());
+        };
         if self.is_only_voter() {
             return self.become_prospective(now_ms, None);
         }
@@ -319,8 +329,10 @@ impl<L: QuorumLog> Quorum<L> {
             preferred: preferred.clone(),
             leader_endpoints: self.endpoints.clone(),
         };
-        let untold = untold.clone();
-        for (key, endpoint) in self.other_voters().into_iter().filter(|(key, _)| untold.contains(&key.id)) {
+        let unacknowledged = unacknowledged.clone();
+        for (key, endpoint) in
+            self.other_voters().into_iter().filter(|(key, _)| unacknowledged.contains(&key.id))
+        {
             self.send(now_ms, key.id, endpoint, Request::EndEpoch(end.clone()));
         }
         Ok(())
@@ -347,7 +359,7 @@ impl<L: QuorumLog> Quorum<L> {
             {
                 *election_deadline_ms
             }
-            _ => now_ms + self.draw_election_timeout(),
+            _ => now_ms + self.random_election_timeout(),
         };
         if epoch > self.state.epoch {
             self.state = ElectionState { epoch, leader_id: None, voted: None };
@@ -358,13 +370,13 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     fn become_prospective(&mut self, now_ms: i64, lost: Option<Endpoint>) -> Result<(), LogFailure> {
-        let election_deadline_ms = now_ms + self.draw_election_timeout();
+        let election_deadline_ms = now_ms + self.random_election_timeout();
         self.change_role(Role::Prospective { ballot: Ballot::of(self.local.id), election_deadline_ms, lost });
         self.tick_ballot(now_ms)
     }
 
     /// It would not be elected, or nobody says so: it goes back to what it was.
-    fn give_up_prospect(&mut self, now_ms: i64) -> Result<(), LogFailure> {
+    fn abandon_pre_vote(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let lost = match &mut self.role {
             Role::Prospective { lost, .. } => lost.take(),
             _ => None,
@@ -375,7 +387,7 @@ impl<L: QuorumLog> Quorum<L> {
             }
             _ => {
                 let election_deadline_ms =
-                    now_ms + self.draw.below(self.settings.election_backoff_ms_max) + 1;
+                    now_ms + self.random.below(self.settings.election_backoff_ms_max) + 1;
                 self.change_role(Role::Unattached { election_deadline_ms });
                 Ok(())
             }
@@ -387,7 +399,7 @@ impl<L: QuorumLog> Quorum<L> {
         if self.may_stand() {
             return self.become_prospective(now_ms, Some(endpoint));
         }
-        let election_deadline_ms = now_ms + self.draw_election_timeout();
+        let election_deadline_ms = now_ms + self.random_election_timeout();
         self.change_role(Role::Unattached { election_deadline_ms });
         Ok(())
     }
@@ -401,7 +413,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
         self.state = ElectionState { epoch, leader_id: None, voted: Some(self.local) };
         self.store()?;
-        let election_deadline_ms = now_ms + self.draw_election_timeout();
+        let election_deadline_ms = now_ms + self.random_election_timeout();
         let ballot = Ballot::of(self.local.id);
         self.change_role(Role::Candidate { ballot, election_deadline_ms, backoff_until_ms: None });
         self.tick_ballot(now_ms)
@@ -420,7 +432,7 @@ impl<L: QuorumLog> Quorum<L> {
             self.state = state;
             self.store()?;
         }
-        self.change_role(Role::Follower(Following {
+        self.change_role(Role::Follower(FollowerState {
             leader_id,
             endpoint,
             fetch_deadline_ms: now_ms + self.settings.fetch_timeout_ms,
@@ -434,20 +446,22 @@ impl<L: QuorumLog> Quorum<L> {
     /// The voters by what they have of the log, most first: they should stand in that order.
     pub(super) fn become_resigned(&mut self, now_ms: i64) {
         let preferred: Vec<ReplicaKey> = match &self.role {
-            Role::Leader(office) => office.voters_by_progress(self.membership.voters(), &self.local),
+            Role::Leader(leader_state) => {
+                leader_state.voters_by_progress(self.membership.voters(), &self.local)
+            }
             _ => Vec::new(),
         };
-        let untold = self.other_voter_ids().collect();
-        let election_deadline_ms = now_ms + self.draw_election_timeout();
-        self.change_role(Role::Resigned { election_deadline_ms, preferred, untold });
+        let unacknowledged = self.other_voter_ids().collect();
+        let election_deadline_ms = now_ms + self.random_election_timeout();
+        self.change_role(Role::Resigned { election_deadline_ms, preferred, unacknowledged });
     }
 
     /// Answers that belong to what the node was do not matter any more; who waits for its decisions hears that it
     /// decides nothing now.
     pub(super) fn change_role(&mut self, role: Role) {
         self.calls.forget();
-        if let Role::Leader(office) = std::mem::replace(&mut self.role, role) {
-            self.leave_office(*office);
+        if let Role::Leader(leader_state) = std::mem::replace(&mut self.role, role) {
+            self.close_leader_state(*leader_state);
         }
     }
 }

@@ -4,14 +4,14 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::Quorum;
-use super::leader::Parked;
+use super::leader::DelayedFetch;
 use super::log::{LogFailure, QuorumLog};
 use super::message::{Content, Fetch, FetchSnapshot, Fetched, Request, Response, SnapshotId};
 use super::role::Role;
 
 impl<L: QuorumLog> Quorum<L> {
     /// Answers a fetch, now or when there is something new.
-    pub(super) fn fetch_requested(
+    pub(super) fn handle_fetch_request(
         &mut self,
         now_ms: i64,
         token: u64,
@@ -19,7 +19,7 @@ impl<L: QuorumLog> Quorum<L> {
     ) -> Result<(), LogFailure> {
         if let Some(error) = self.not_leading_in(fetch.epoch) {
             let fetched = Fetched::refusing(error, self.leadership());
-            self.answer(token, Response::Fetch(fetched));
+            self.respond(token, Response::Fetch(fetched));
             return Ok(());
         }
         let fetched = self.content_for(&fetch)?;
@@ -34,14 +34,14 @@ impl<L: QuorumLog> Quorum<L> {
         let nothing_new = fetch.offset >= self.log.end_offset() && !is_behind;
         if nothing_new
             && fetch.wait_ms_max > 0
-            && let Role::Leader(office) = &mut self.role
+            && let Role::Leader(leader_state) = &mut self.role
         {
             let deadline_ms = now_ms + fetch.wait_ms_max;
-            office.parked.push(Parked { token, fetch, deadline_ms });
+            leader_state.delayed.push(DelayedFetch { token, fetch, deadline_ms });
             return Ok(());
         }
         let high_watermark = self.high_watermark.unwrap_or(Offset::UNKNOWN);
-        self.answer(token, Response::Fetch(Fetched { high_watermark, ..fetched }));
+        self.respond(token, Response::Fetch(Fetched { high_watermark, ..fetched }));
         Ok(())
     }
 
@@ -57,7 +57,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     pub(super) fn content_for(&self, fetch: &Fetch) -> Result<Fetched, LogFailure> {
-        let content = match self.where_logs_part(fetch.offset, fetch.last_fetched_epoch) {
+        let content = match self.find_divergence(fetch.offset, fetch.last_fetched_epoch) {
             Some(content) => content,
             None => Content::Records(self.log.read(fetch.offset, fetch.bytes_max)?),
         };
@@ -71,7 +71,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// `None` where a log that ends at `offset` with a record of `epoch` is a part of this one.
-    fn where_logs_part(&self, offset: Offset, epoch: LeaderEpoch) -> Option<Content> {
+    fn find_divergence(&self, offset: Offset, epoch: LeaderEpoch) -> Option<Content> {
         let start_offset = self.log.start_offset();
         if start_offset == Offset::ZERO && offset == start_offset {
             return None;
@@ -87,7 +87,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Answers a fetch of a part of a snapshot.
-    pub(super) fn snapshot_requested(
+    pub(super) fn handle_fetch_snapshot_request(
         &mut self,
         now_ms: i64,
         fetch: &FetchSnapshot,
@@ -103,7 +103,9 @@ impl<L: QuorumLog> Quorum<L> {
         }
         // Whoever fetches a snapshot is alive, however long that takes.
         let known = match &self.role {
-            Role::Leader(office) => office.progress(&fetch.replica).map(|progress| progress.offset),
+            Role::Leader(leader_state) => {
+                leader_state.progress(&fetch.replica).map(|progress| progress.offset)
+            }
             _ => None,
         };
         if fetch.replica.id >= 0 {
@@ -131,7 +133,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Asks one of those who may know who leads.
-    pub(super) fn look_for_leader(&mut self, now_ms: i64) {
+    pub(super) fn discover_leader(&mut self, now_ms: i64) {
         let voters = self.other_voters();
         let targets: Vec<(i32, super::Endpoint)> = if voters.is_empty() {
             let number = |place: usize| -2 - i32::try_from(place).unwrap_or(0);
@@ -145,7 +147,7 @@ impl<L: QuorumLog> Quorum<L> {
             voters.into_iter().map(|(key, endpoint)| (key.id, endpoint)).collect()
         };
         let count = i64::try_from(targets.len()).unwrap_or(0);
-        let Ok(drawn) = usize::try_from(self.draw.below(count)) else { return };
+        let Ok(drawn) = usize::try_from(self.random.below(count)) else { return };
         // One at a time: whoever is asked first most likely knows.
         let is_asking = targets.iter().any(|(id, _)| self.calls.is_open(*id));
         if let Some((target, endpoint)) = targets.into_iter().nth(drawn).filter(|_| !is_asking) {

@@ -33,7 +33,7 @@ impl<L: QuorumLog> Quorum<L> {
             return if matches!(self.role, Role::Follower(_)) { Ok(()) } else { self.tick(now_ms) };
         }
         let download = following.download;
-        if let Some(request) = self.place_due(now_ms) {
+        if let Some(request) = self.voter_request_due(now_ms) {
             self.send(now_ms, leader_id, endpoint, request);
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl<L: QuorumLog> Quorum<L> {
     /// A voter that listens elsewhere than its leader knows says so, between two fetches; so does one whose directory was
     /// lost, and that has everything again: its leader gives it its place back. One that never voted asks for its vote,
     /// where it was told to (`controller.quorum.auto.join.enable`).
-    fn place_due(&mut self, now_ms: i64) -> Option<Request> {
+    fn voter_request_due(&mut self, now_ms: i64) -> Option<Request> {
         if self.membership.kraft_version() < 1 || self.endpoints.is_empty() {
             return None;
         }
@@ -66,21 +66,22 @@ impl<L: QuorumLog> Quorum<L> {
         let joins = self.settings.joins && self.may_vote;
         let is_due = match self.membership.voters().get(self.local.id) {
             Some(known) if known.key == self.local => {
-                self.takes_place_back = false;
+                self.reclaims_voter_id = false;
                 *known != voter
             }
             Some(known) if known.key.matches(&self.local) => false,
             Some(_) => {
                 let is_expected = joins || self.membership.is_configured(self.local.id);
-                self.takes_place_back = self.may_vote && is_expected;
-                self.takes_place_back
+                self.reclaims_voter_id = self.may_vote && is_expected;
+                self.reclaims_voter_id
             }
-            None => joins || self.takes_place_back,
+            None => joins || self.reclaims_voter_id,
         };
         if !is_due {
             return None;
         }
-        let is_stranger = self.membership.voters().get(self.local.id).is_none() && !self.takes_place_back;
+        let is_unknown_voter =
+            self.membership.voters().get(self.local.id).is_none() && !self.reclaims_voter_id;
         let Role::Follower(following) = &mut self.role else { return None };
         let leader_id = following.leader_id;
         if !following.has_fetched
@@ -90,7 +91,7 @@ impl<L: QuorumLog> Quorum<L> {
             return None;
         }
         following.update_due_ms = now_ms + UPDATE_EVERY_MS;
-        Some(if is_stranger {
+        Some(if is_unknown_voter {
             Request::AddVoter(AddVoter { voter, timeout_ms: self.settings.request_timeout_ms })
         } else {
             Request::UpdateVoter(UpdateVoter { epoch: self.state.epoch, voter })
@@ -111,14 +112,14 @@ impl<L: QuorumLog> Quorum<L> {
         following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
         following.has_fetched = true;
         match fetched.content {
-            Content::Diverging(end) => self.cut_off(end)?,
+            Content::Diverging(end) => self.truncate_to_divergence(end)?,
             Content::Snapshot(snapshot) => {
                 if self.high_watermark.is_none_or(|known| known <= snapshot.end_offset) {
                     following.download = Some((snapshot, 0));
                 }
             }
             Content::Records(records) => {
-                if !self.take_in(now_ms, target, &records)? {
+                if !self.append_fetched(now_ms, target, &records)? {
                     return Ok(());
                 }
                 self.raise_to(fetched.high_watermark)?;
@@ -128,7 +129,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Appends what the leader sent; false where it could not be taken.
-    fn take_in(&mut self, now_ms: i64, target: i32, records: &Bytes) -> Result<bool, LogFailure> {
+    fn append_fetched(&mut self, now_ms: i64, target: i32, records: &Bytes) -> Result<bool, LogFailure> {
         if records.is_empty() {
             return Ok(true);
         }
@@ -162,7 +163,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     /// Cuts off what the leader does not have: everything behind the end of the last epoch that both know.
-    fn cut_off(&mut self, leaders: EpochEnd) -> Result<(), LogFailure> {
+    fn truncate_to_divergence(&mut self, leaders: EpochEnd) -> Result<(), LogFailure> {
         let own = self.log.epoch_end(leaders.epoch);
         let shared =
             if own.epoch == leaders.epoch { own.end_offset.min(leaders.end_offset) } else { own.end_offset };
@@ -181,7 +182,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.log.flush()
     }
 
-    pub(super) fn snapshot_fetched(
+    pub(super) fn handle_fetch_snapshot_response(
         &mut self,
         now_ms: i64,
         target: i32,

@@ -36,36 +36,36 @@ pub struct ReplicaProgress {
 
 /// A term of office.
 #[derive(Debug)]
-pub(super) struct Office {
+pub(super) struct LeaderState {
     /// Where the term began in the log.
     pub epoch_start: Offset,
     pub began_ms: i64,
     pub replicas: BTreeMap<ReplicaKey, ReplicaProgress>,
     /// When each voter was told last that the term has begun.
-    pub told_ms: BTreeMap<i32, i64>,
+    pub notified_ms: BTreeMap<i32, i64>,
     /// Until then a majority must have fetched.
     pub quorum_deadline_ms: i64,
     pub heard: std::collections::BTreeSet<i32>,
-    pub parked: Vec<Parked>,
+    pub delayed: Vec<DelayedFetch>,
     pub change: Option<Change>,
     /// When a voter is to be told again.
-    pub tell_due_ms: i64,
+    pub notify_due_ms: i64,
 }
 
 /// A fetch that waits for something new.
 #[derive(Debug)]
-pub(super) struct Parked {
+pub(super) struct DelayedFetch {
     pub token: u64,
     pub fetch: Fetch,
     pub deadline_ms: i64,
 }
 
-impl Office {
+impl LeaderState {
     pub(super) fn deadline_ms(&self, now_ms: i64) -> i64 {
-        let parked = self.parked.iter().map(|parked| parked.deadline_ms);
+        let delayed = self.delayed.iter().map(|delayed| delayed.deadline_ms);
         let change = self.change.as_ref().map(Change::deadline_ms);
-        let due = parked.chain(change).min().unwrap_or(i64::MAX);
-        due.min(self.quorum_deadline_ms).min(self.tell_due_ms.max(now_ms + 1))
+        let due = delayed.chain(change).min().unwrap_or(i64::MAX);
+        due.min(self.quorum_deadline_ms).min(self.notify_due_ms.max(now_ms + 1))
     }
 
     /// How far a voter's log goes, as far as it has said.
@@ -92,16 +92,16 @@ impl<L: QuorumLog> Quorum<L> {
         self.state.leader_id = Some(self.local.id);
         self.store()?;
         let begin = self.first_batch(now_ms, granting)?;
-        self.change_role(Role::Leader(Box::new(Office {
+        self.change_role(Role::Leader(Box::new(LeaderState {
             epoch_start,
             began_ms: now_ms,
             replicas: BTreeMap::new(),
-            told_ms: BTreeMap::new(),
+            notified_ms: BTreeMap::new(),
             quorum_deadline_ms: now_ms + self.check_quorum_ms(),
             heard: std::collections::BTreeSet::new(),
-            parked: Vec::new(),
+            delayed: Vec::new(),
             change: None,
-            tell_due_ms: now_ms,
+            notify_due_ms: now_ms,
         })));
         self.append_and_flush(now_ms, &begin)?;
         self.tick_leader(now_ms)
@@ -123,7 +123,7 @@ impl<L: QuorumLog> Quorum<L> {
         };
         let mut batch = BatchBuilder::new(Compression::NONE).control();
         batch.append_control(now_ms, ControlType::LeaderChange, &encoded(&change, 0)?);
-        if let Some(voters) = self.voters_to_write_down() {
+        if let Some(voters) = self.initial_voters() {
             let kraft = KRaftVersionRecord { kraft_version: 1, ..KRaftVersionRecord::default() };
             batch.append_control(now_ms, ControlType::KRaftVersion, &encoded(&kraft, 0)?);
             batch.append_control(now_ms, ControlType::KRaftVoters, &encoded(&voters.to_record(), 0)?);
@@ -133,7 +133,7 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// The voters of a new cluster, with the directories they were met with; or those of the snapshot that a new
     /// directory begins with.
-    fn voters_to_write_down(&self) -> Option<VoterSet> {
+    fn initial_voters(&self) -> Option<VoterSet> {
         let voters = self.membership.voters();
         match self.membership.voters_offset() {
             Some(offset) => (offset < Offset::ZERO).then(|| voters.clone()),
@@ -157,49 +157,50 @@ impl<L: QuorumLog> Quorum<L> {
         self.log.append_as_leader(batches, self.state.epoch)?;
         self.log.flush()?;
         self.membership.read_control_records(from, batches);
-        self.count_copies(now_ms)?;
+        self.update_high_watermark(now_ms)?;
         self.wake_fetches(now_ms, false)
     }
 
     pub(super) fn tick_leader(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let alone = self.is_only_voter();
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         if alone {
-            office.quorum_deadline_ms = i64::MAX;
-        } else if office.quorum_deadline_ms == i64::MAX {
-            office.quorum_deadline_ms = now_ms + self.settings.fetch_timeout_ms * CHECK_QUORUM_HALVES / 2;
+            leader_state.quorum_deadline_ms = i64::MAX;
+        } else if leader_state.quorum_deadline_ms == i64::MAX {
+            leader_state.quorum_deadline_ms =
+                now_ms + self.settings.fetch_timeout_ms * CHECK_QUORUM_HALVES / 2;
         }
-        if office.quorum_deadline_ms <= now_ms {
+        if leader_state.quorum_deadline_ms <= now_ms {
             self.become_resigned(now_ms);
             return self.tick_resigned(now_ms);
         }
         let voters = self.membership.voters();
-        office.replicas.retain(|key, progress| {
+        leader_state.replicas.retain(|key, progress| {
             voters.contains(key) || now_ms - progress.last_fetch_ms < OBSERVER_SESSION_MS
         });
         self.wake_fetches(now_ms, false)?;
         self.tick_change(now_ms)?;
-        self.tell_voters(now_ms);
+        self.send_begin_epoch(now_ms);
         Ok(())
     }
 
     /// Tells the voters that have not fetched lately who leads.
-    fn tell_voters(&mut self, now_ms: i64) {
+    fn send_begin_epoch(&mut self, now_ms: i64) {
         let every_ms = (self.settings.fetch_timeout_ms / 2).max(1);
         let (local, epoch) = (self.local, self.state.epoch);
-        let mut tell_due_ms = i64::MAX;
+        let mut notify_due_ms = i64::MAX;
         for (voter, endpoint) in self.other_voters() {
             let ready = self.calls.is_ready(voter.id, now_ms);
-            let Role::Leader(office) = &mut self.role else { return };
-            let fetched_ms = office.progress(&voter).map(|progress| progress.last_fetch_ms);
-            let told_ms = office.told_ms.get(&voter.id).copied();
-            let heard_ms = fetched_ms.max(told_ms);
+            let Role::Leader(leader_state) = &mut self.role else { return };
+            let fetched_ms = leader_state.progress(&voter).map(|progress| progress.last_fetch_ms);
+            let notified_ms = leader_state.notified_ms.get(&voter.id).copied();
+            let heard_ms = fetched_ms.max(notified_ms);
             let due_ms = heard_ms.map_or(now_ms, |heard_ms| heard_ms + every_ms);
             if due_ms > now_ms {
-                tell_due_ms = tell_due_ms.min(due_ms);
+                notify_due_ms = notify_due_ms.min(due_ms);
             } else if ready {
-                office.told_ms.insert(voter.id, now_ms);
-                tell_due_ms = tell_due_ms.min(now_ms + every_ms);
+                leader_state.notified_ms.insert(voter.id, now_ms);
+                notify_due_ms = notify_due_ms.min(now_ms + every_ms);
                 let begin = BeginEpoch {
                     leader_id: local.id,
                     epoch,
@@ -209,12 +210,12 @@ impl<L: QuorumLog> Quorum<L> {
                 self.send(now_ms, voter.id, endpoint, Request::BeginEpoch(begin));
             }
         }
-        if let Role::Leader(office) = &mut self.role {
-            office.tell_due_ms = tell_due_ms;
+        if let Role::Leader(leader_state) = &mut self.role {
+            leader_state.notify_due_ms = notify_due_ms;
         }
     }
 
-    pub(super) fn begin_answered(
+    pub(super) fn handle_begin_epoch_response(
         &mut self,
         now_ms: i64,
         target: i32,
@@ -240,8 +241,8 @@ impl<L: QuorumLog> Quorum<L> {
         let voters = self.membership.voters();
         let (is_voter, leads_as_voter) = (voters.contains(&replica), voters.contains(&self.local));
         let majority = voters.majority();
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
-        let progress = office.replicas.entry(replica).or_insert(ReplicaProgress {
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
+        let progress = leader_state.replicas.entry(replica).or_insert(ReplicaProgress {
             key: replica,
             offset,
             last_fetch_ms: now_ms,
@@ -254,31 +255,31 @@ impl<L: QuorumLog> Quorum<L> {
             progress.last_caught_up_ms = now_ms;
         }
         if is_voter {
-            office.heard.insert(replica.id);
-            if office.heard.len() + usize::from(leads_as_voter) >= majority {
-                office.heard.clear();
-                office.quorum_deadline_ms = now_ms + check_quorum_ms;
+            leader_state.heard.insert(replica.id);
+            if leader_state.heard.len() + usize::from(leads_as_voter) >= majority {
+                leader_state.heard.clear();
+                leader_state.quorum_deadline_ms = now_ms + check_quorum_ms;
             }
         }
-        self.count_copies(now_ms)
+        self.update_high_watermark(now_ms)
     }
 
     /// Raises the high watermark to what a majority has, once that is beyond the begin of this term: records of older
     /// terms count with the first one of this (Raft §5.4.2).
-    pub(super) fn count_copies(&mut self, now_ms: i64) -> Result<(), LogFailure> {
-        let Role::Leader(office) = &self.role else { return Ok(()) };
+    pub(super) fn update_high_watermark(&mut self, now_ms: i64) -> Result<(), LogFailure> {
+        let Role::Leader(leader_state) = &self.role else { return Ok(()) };
         let voters = self.membership.voters();
         let copy = |voter: &Voter| {
             if voter.key.matches(&self.local) {
                 self.log.end_offset()
             } else {
-                office.progress(&voter.key).map_or(Offset::UNKNOWN, |progress| progress.offset)
+                leader_state.progress(&voter.key).map_or(Offset::UNKNOWN, |progress| progress.offset)
             }
         };
         let Some(offset) = agreed(voters.iter().map(copy).collect(), voters.majority()) else {
             return Ok(());
         };
-        if offset <= office.epoch_start || self.high_watermark.is_some_and(|known| known >= offset) {
+        if offset <= leader_state.epoch_start || self.high_watermark.is_some_and(|known| known >= offset) {
             return Ok(());
         }
         self.raise_high_watermark(offset);
@@ -289,41 +290,41 @@ impl<L: QuorumLog> Quorum<L> {
     /// Answers the fetches for which there is something new, or whose time is over.
     pub(super) fn wake_fetches(&mut self, now_ms: i64, all: bool) -> Result<(), LogFailure> {
         let (end_offset, high_watermark) = (self.log.end_offset(), self.high_watermark);
-        let Role::Leader(office) = &mut self.role else { return Ok(()) };
-        let is_due = |parked: &Parked| {
-            all || parked.deadline_ms <= now_ms
-                || parked.fetch.offset < end_offset
-                || high_watermark.is_some_and(|offset| parked.fetch.high_watermark < offset)
+        let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
+        let is_due = |delayed: &DelayedFetch| {
+            all || delayed.deadline_ms <= now_ms
+                || delayed.fetch.offset < end_offset
+                || high_watermark.is_some_and(|offset| delayed.fetch.high_watermark < offset)
         };
-        if !office.parked.iter().any(is_due) {
+        if !leader_state.delayed.iter().any(is_due) {
             return Ok(());
         }
-        let (due, waiting) = std::mem::take(&mut office.parked).into_iter().partition(is_due);
-        office.parked = waiting;
-        let due: Vec<Parked> = due;
-        for Parked { token, fetch, .. } in due {
+        let (due, waiting) = std::mem::take(&mut leader_state.delayed).into_iter().partition(is_due);
+        leader_state.delayed = waiting;
+        let due: Vec<DelayedFetch> = due;
+        for DelayedFetch { token, fetch, .. } in due {
             let fetched = self.content_for(&fetch)?;
-            self.answer(token, Response::Fetch(fetched));
+            self.respond(token, Response::Fetch(fetched));
         }
         Ok(())
     }
 
     /// Whoever waits is told that this node leads no more.
-    pub(super) fn leave_office(&mut self, office: Office) {
+    pub(super) fn close_leader_state(&mut self, leader_state: LeaderState) {
         let leadership = self.leadership();
-        for parked in office.parked {
+        for delayed in leader_state.delayed {
             let fetched = Fetched::refusing(ErrorCode::NotLeaderOrFollower, leadership.clone());
-            self.answer(parked.token, Response::Fetch(fetched));
+            self.respond(delayed.token, Response::Fetch(fetched));
         }
-        if let Some(change) = office.change {
-            self.give_up_change(&change, ErrorCode::NotLeaderOrFollower, "The leader has resigned.");
+        if let Some(change) = leader_state.change {
+            self.abort_change(&change, ErrorCode::NotLeaderOrFollower, "The leader has resigned.");
         }
     }
 
     /// What this leader knows of the replicas, itself included: voters, then observers. Empty where it does not lead.
     #[must_use]
     pub fn replicas(&self, now_ms: i64) -> Vec<ReplicaProgress> {
-        let Role::Leader(office) = &self.role else { return Vec::new() };
+        let Role::Leader(leader_state) = &self.role else { return Vec::new() };
         let voters = self.membership.voters();
         let of_voter = |voter: &Voter| {
             if voter.key.matches(&self.local) {
@@ -341,9 +342,10 @@ impl<L: QuorumLog> Quorum<L> {
                 last_fetch_ms: -1,
                 last_caught_up_ms: -1,
             };
-            office.progress(&voter.key).copied().unwrap_or(unknown)
+            leader_state.progress(&voter.key).copied().unwrap_or(unknown)
         };
-        let observers = office.replicas.values().filter(|progress| !voters.contains(&progress.key)).copied();
+        let observers =
+            leader_state.replicas.values().filter(|progress| !voters.contains(&progress.key)).copied();
         voters.iter().map(of_voter).chain(observers).collect()
     }
 }

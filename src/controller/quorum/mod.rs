@@ -30,7 +30,7 @@ pub use message::{
     AddVoter, BeginEpoch, Content, EndEpoch, EpochEnd, Fetch, FetchSnapshot, Fetched, Leadership, Request,
     Response, SnapshotId, UpdateVoter, Vote,
 };
-use role::{Calls, Draw, Role};
+use role::{Calls, Role, SeededRandom};
 pub use voters::{Endpoint, Membership, ReplicaKey, Voter, VoterSet};
 
 /// How long things may take, in milliseconds, and what else a node of the quorum is told, by the names of Kafka's
@@ -155,12 +155,12 @@ pub struct Quorum<L> {
     /// Whether it takes part in forming a new cluster while its log is empty.
     may_form_cluster: bool,
     /// Another directory of this node has the vote that its configuration gives it, or had until just now.
-    takes_place_back: bool,
+    reclaims_voter_id: bool,
     /// Voters that came with an empty log while this node had no vote.
     met: std::collections::BTreeMap<i32, ReplicaKey>,
     role: Role,
     high_watermark: Option<Offset>,
-    draw: Draw,
+    random: SeededRandom,
     calls: Calls,
     outputs: Vec<Output>,
 }
@@ -178,11 +178,11 @@ impl<L: QuorumLog> Quorum<L> {
             settings: options.settings,
             may_vote: options.may_vote,
             may_form_cluster: true,
-            takes_place_back: false,
+            reclaims_voter_id: false,
             met: std::collections::BTreeMap::new(),
             role: Role::Unattached { election_deadline_ms: 0 },
             high_watermark: None,
-            draw: Draw::new(options.seed),
+            random: SeededRandom::new(options.seed),
             calls: Calls::default(),
             outputs: Vec::new(),
         };
@@ -194,10 +194,10 @@ impl<L: QuorumLog> Quorum<L> {
         if let Some(snapshot) = quorum.log.latest_snapshot() {
             quorum.raise_high_watermark(snapshot.end_offset);
         }
-        let election_deadline_ms = now_ms + quorum.draw_election_timeout();
+        let election_deadline_ms = now_ms + quorum.random_election_timeout();
         quorum.role = if quorum.state.leader_id == Some(quorum.local.id) {
-            let untold = quorum.other_voter_ids().collect();
-            Role::Resigned { election_deadline_ms, preferred: Vec::new(), untold }
+            let unacknowledged = quorum.other_voter_ids().collect();
+            Role::Resigned { election_deadline_ms, preferred: Vec::new(), unacknowledged }
         } else {
             Role::Unattached { election_deadline_ms }
         };
@@ -209,28 +209,28 @@ impl<L: QuorumLog> Quorum<L> {
     pub fn request(&mut self, now_ms: i64, token: u64, request: Request) -> Result<(), LogFailure> {
         match request {
             Request::Vote(vote) => {
-                let response = self.vote_requested(now_ms, &vote)?;
-                self.answer(token, response);
+                let response = self.handle_vote_request(now_ms, &vote)?;
+                self.respond(token, response);
             }
             Request::BeginEpoch(begin) => {
-                let response = self.leader_began(now_ms, &begin)?;
-                self.answer(token, response);
+                let response = self.handle_begin_epoch_request(now_ms, &begin)?;
+                self.respond(token, response);
             }
             Request::EndEpoch(end) => {
-                let response = self.leader_ended(now_ms, &end)?;
-                self.answer(token, response);
+                let response = self.handle_end_epoch_request(now_ms, &end)?;
+                self.respond(token, response);
             }
-            Request::Fetch(fetch) => self.fetch_requested(now_ms, token, fetch)?,
+            Request::Fetch(fetch) => self.handle_fetch_request(now_ms, token, fetch)?,
             Request::FetchSnapshot(fetch) => {
-                let response = self.snapshot_requested(now_ms, &fetch)?;
-                self.answer(token, response);
+                let response = self.handle_fetch_snapshot_request(now_ms, &fetch)?;
+                self.respond(token, response);
             }
-            Request::UpdateVoter(update) => self.update_voter_requested(now_ms, token, update)?,
+            Request::UpdateVoter(update) => self.handle_update_voter_request(now_ms, token, update)?,
             Request::AddVoter(AddVoter { voter, timeout_ms }) => {
                 let add = VoterChangeRequest::Add { voter, timeout_ms, ack_when_committed: false };
                 self.change_voters(now_ms, token, add)?;
             }
-            Request::ApiVersions => self.answer(
+            Request::ApiVersions => self.respond(
                 token,
                 Response::ApiVersions { error: ErrorCode::None, kraft_versions: change::KRAFT_VERSIONS },
             ),
@@ -257,14 +257,14 @@ impl<L: QuorumLog> Quorum<L> {
             Err(failure) => {
                 let until_ms = now_ms + self.settings.retry_backoff_ms;
                 self.calls.back_off(target, until_ms);
-                self.unanswered(now_ms, target, failure);
+                self.handle_call_failure(now_ms, target, failure);
             }
-            Ok(response) => self.answered(now_ms, target, open.request, response)?,
+            Ok(response) => self.handle_response(now_ms, target, open.request, response)?,
         }
         self.tick(now_ms)
     }
 
-    fn answered(
+    fn handle_response(
         &mut self,
         now_ms: i64,
         target: i32,
@@ -273,14 +273,14 @@ impl<L: QuorumLog> Quorum<L> {
     ) -> Result<(), LogFailure> {
         match (request, response) {
             (Request::Vote(vote), Response::Vote { error, leadership, granted }) => {
-                self.vote_answered(now_ms, target, &vote, error, &leadership, granted)
+                self.handle_vote_response(now_ms, target, &vote, error, &leadership, granted)
             }
             (Request::BeginEpoch(_), Response::BeginEpoch { error, leadership }) => {
-                self.begin_answered(now_ms, target, error, &leadership)
+                self.handle_begin_epoch_response(now_ms, target, error, &leadership)
             }
             (Request::EndEpoch(_), Response::EndEpoch { leadership, .. }) => {
-                if let Role::Resigned { untold, .. } = &mut self.role {
-                    untold.remove(&target);
+                if let Role::Resigned { unacknowledged, .. } = &mut self.role {
+                    unacknowledged.remove(&target);
                 }
                 self.learn(now_ms, &leadership)
             }
@@ -290,13 +290,13 @@ impl<L: QuorumLog> Quorum<L> {
                 Response::FetchSnapshot { error, leadership, size, position, bytes, .. },
             ) => {
                 let part = follower::Part { error, size, position, bytes };
-                self.snapshot_fetched(now_ms, target, &asked, &leadership, &part)
+                self.handle_fetch_snapshot_response(now_ms, target, &asked, &leadership, &part)
             }
             (Request::UpdateVoter(_), Response::UpdateVoter { leadership, .. }) => {
                 self.learn(now_ms, &leadership)
             }
             (Request::ApiVersions, Response::ApiVersions { error, kraft_versions }) => {
-                self.versions_answered(now_ms, target, error, kraft_versions)
+                self.handle_api_versions_response(now_ms, target, error, kraft_versions)
             }
             // An answer of another kind is no answer.
             _ => Ok(()),
@@ -326,7 +326,7 @@ impl<L: QuorumLog> Quorum<L> {
                 backoff_until_ms.unwrap_or(*election_deadline_ms)
             }
             Role::Follower(following) => following.fetch_deadline_ms,
-            Role::Leader(office) => office.deadline_ms(now_ms),
+            Role::Leader(leader_state) => leader_state.deadline_ms(now_ms),
         };
         self.calls.deadline_ms(now_ms).map_or(role, |calls| calls.min(role))
     }
@@ -415,7 +415,7 @@ impl<L: QuorumLog> Quorum<L> {
     #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.role {
-            Role::Leader(office) => Some(office.epoch_start),
+            Role::Leader(leader_state) => Some(leader_state.epoch_start),
             _ => None,
         }
     }
@@ -444,7 +444,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.may_vote && (self.membership.voters().contains(&self.local) || is_leaving())
     }
 
-    fn answer(&mut self, token: u64, response: Response) {
+    fn respond(&mut self, token: u64, response: Response) {
         self.outputs.push(Output::Answer { token, response });
     }
 
@@ -461,8 +461,8 @@ impl<L: QuorumLog> Quorum<L> {
         self.log.store(&self.state, &self.membership)
     }
 
-    fn draw_election_timeout(&mut self) -> i64 {
-        self.settings.election_timeout_ms + self.draw.below(self.settings.election_timeout_ms)
+    fn random_election_timeout(&mut self) -> i64 {
+        self.settings.election_timeout_ms + self.random.below(self.settings.election_timeout_ms)
     }
 
     fn other_voter_ids(&self) -> impl Iterator<Item = i32> + '_ {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_types::Offset;
 
-use super::leader::Office;
+use super::leader::LeaderState;
 use super::message::SnapshotId;
 use super::voters::{Endpoint, ReplicaKey};
 
@@ -42,8 +42,8 @@ pub(super) enum Role {
         backoff_until_ms: Option<i64>,
     },
     /// It follows the leader of the epoch.
-    Follower(Following),
-    Leader(Box<Office>),
+    Follower(FollowerState),
+    Leader(Box<LeaderState>),
     /// It led, and leads no more.
     Resigned {
         /// When it takes part again.
@@ -51,13 +51,13 @@ pub(super) enum Role {
         /// Who should stand first.
         preferred: Vec<ReplicaKey>,
         /// Who has not taken note yet.
-        untold: BTreeSet<i32>,
+        unacknowledged: BTreeSet<i32>,
     },
 }
 
 /// See [`Role::Follower`].
 #[derive(Debug)]
-pub(super) struct Following {
+pub(super) struct FollowerState {
     pub leader_id: i32,
     pub endpoint: Endpoint,
     /// Without an answer of the leader until then, it is taken for gone.
@@ -99,9 +99,9 @@ impl Ballot {
 
 /// Draws that a seed decides, so that a run can be repeated.
 #[derive(Debug, Clone)]
-pub(super) struct Draw(u64);
+pub(super) struct SeededRandom(u64);
 
-impl Draw {
+impl SeededRandom {
     pub(super) fn new(seed: u64) -> Self {
         Self(seed)
     }
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_that_was_granted_is_not_taken_back() {
+    fn a_granted_vote_is_not_revoked() {
         let mut ballot = Ballot::of(1);
         ballot.record(2, false);
         ballot.record(2, true);

@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_the_log_counts_no_more() {
+    fn truncation_discards_voter_sets() {
         let configured: VoterSet = [voter(1, 0)].into_iter().collect();
         let (one, two): (VoterSet, VoterSet) =
             ([voter(1, 1)].into_iter().collect(), [voter(1, 1), voter(2, 2)].into_iter().collect());

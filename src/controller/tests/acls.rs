@@ -35,15 +35,15 @@ fn acl(name: &str, principal: &str, operation: Operation) -> AclCreation {
 
 fn add(cluster: &mut Cluster, creations: Vec<AclCreation>) -> Vec<ErrorCode> {
     let request = CreateAclsRequest { creations, ..Default::default() };
-    let answer = cluster.decide(|context| create_acls(context, &request));
-    answer.results.iter().map(|result| ErrorCode::from_wire(result.error_code)).collect()
+    let response = cluster.decide(|context| create_acls(context, &request));
+    response.results.iter().map(|result| ErrorCode::from_wire(result.error_code)).collect()
 }
 
 /// The codes of the filters, and how many entries each found.
 fn remove(cluster: &mut Cluster, filters: Vec<DeleteAclsFilter>) -> Vec<(ErrorCode, usize)> {
     let request = DeleteAclsRequest { filters, ..Default::default() };
-    let answer = cluster.decide(|context| delete_acls(context, &request));
-    let result = answer.filter_results.iter();
+    let response = cluster.decide(|context| delete_acls(context, &request));
+    let result = response.filter_results.iter();
     result.map(|it| (ErrorCode::from_wire(it.error_code), it.matching_acls.len())).collect()
 }
 
@@ -103,24 +103,24 @@ fn an_entry_that_kafka_would_not_take_is_refused_by_itself() {
 }
 
 #[test]
-fn without_an_authorizer_or_the_right_nothing_changes() {
+fn acl_changes_require_an_authorizer_and_permission() {
     let mut cluster = Cluster::with_brokers(1);
     let creation = || vec![acl("a", "User:anna", Operation::Read)];
     assert_eq!(add(&mut cluster, creation()), [ErrorCode::SecurityDisabled]);
     let mut cluster = guarded(33);
     let request = CreateAclsRequest { creations: creation(), ..Default::default() };
     let refused = ErrorCode::ClusterAuthorizationFailed.code();
-    assert_eq!(cluster.ask("anna", 0, create_acls, &request).results[0].error_code, refused);
+    assert_eq!(cluster.decide_as("anna", 0, create_acls, &request).results[0].error_code, refused);
     assert_eq!(cluster.image.acls().count(), 0);
-    assert_eq!(cluster.ask("root", 0, create_acls, &request).results[0].error_code, 0);
+    assert_eq!(cluster.decide_as("root", 0, create_acls, &request).results[0].error_code, 0);
     let request = DeleteAclsRequest { filters: vec![filter(None, None)], ..Default::default() };
-    let answer = cluster.ask("anna", 0, delete_acls, &request);
-    assert_eq!((answer.filter_results[0].error_code, cluster.image.acls().count()), (refused, 1));
-    assert!(answer.filter_results[0].matching_acls.is_empty(), "nobody learns what there is");
+    let response = cluster.decide_as("anna", 0, delete_acls, &request);
+    assert_eq!((response.filter_results[0].error_code, cluster.image.acls().count()), (refused, 1));
+    assert!(response.filter_results[0].matching_acls.is_empty(), "nobody learns what there is");
 }
 
 #[test]
-fn topics_are_made_and_deleted_by_whoever_may_and_hidden_from_others() {
+fn topic_creation_and_deletion_are_authorized_per_topic() {
     let mut cluster = guarded(33);
     cluster.create("known", &[&[1]], &[]);
     cluster.create("secret", &[&[1]], &[]);
@@ -137,11 +137,11 @@ fn topics_are_made_and_deleted_by_whoever_may_and_hidden_from_others() {
         ..Default::default()
     };
     let request = CreateTopicsRequest { topics: vec![topic("new"), topic("secret")], ..Default::default() };
-    let answer = cluster.ask("anna", 0, create, &request);
+    let response = cluster.decide_as("anna", 0, create, &request);
     let denied = ErrorCode::TopicAuthorizationFailed.code();
-    assert_eq!([answer.topics[0].error_code, answer.topics[1].error_code], [0, denied]);
-    assert_eq!(answer.topics[0].num_partitions, -1, "who may not describe configurations hears none");
-    assert_eq!(answer.topics[0].topic_config_error_code, denied);
+    assert_eq!([response.topics[0].error_code, response.topics[1].error_code], [0, denied]);
+    assert_eq!(response.topics[0].num_partitions, -1, "who may not describe configurations hears none");
+    assert_eq!(response.topics[0].topic_config_error_code, denied);
 
     let id = |name: &str| cluster.image.topic(name).unwrap().id;
     let by_id = |topic_id| DeleteTopicState { topic_id, ..Default::default() };
@@ -155,8 +155,8 @@ fn topics_are_made_and_deleted_by_whoever_may_and_hidden_from_others() {
         by_name("own"),
     ];
     let request = DeleteTopicsRequest { topics, ..Default::default() };
-    let answer = cluster.ask("anna", 0, crate::topic_changes::delete, &request);
-    let said: Vec<_> = answer.responses.iter().map(|it| (it.name.as_deref(), it.error_code)).collect();
+    let response = cluster.decide_as("anna", 0, crate::topic_changes::delete, &request);
+    let said: Vec<_> = response.responses.iter().map(|it| (it.name.as_deref(), it.error_code)).collect();
     let unknown = ErrorCode::UnknownTopicOrPartition.code();
     assert_eq!(
         said,

@@ -33,9 +33,9 @@ fn entry(parts: Parts<'_>, ops: &[(&str, Option<f64>)]) -> EntryData {
 
 fn send(cluster: &mut Cluster, entries: Vec<EntryData>, validate_only: bool) -> Vec<ErrorCode> {
     let request = AlterClientQuotasRequest { entries, validate_only, ..Default::default() };
-    let answer = cluster.decide(|context| alter(context, &request));
-    assert_eq!(answer.entries.len(), request.entries.len());
-    answer.entries.iter().map(|entry| ErrorCode::from_wire(entry.error_code)).collect()
+    let response = cluster.decide(|context| alter(context, &request));
+    assert_eq!(response.entries.len(), request.entries.len());
+    response.entries.iter().map(|entry| ErrorCode::from_wire(entry.error_code)).collect()
 }
 
 fn set(cluster: &mut Cluster, parts: Parts<'_>, ops: &[(&str, Option<f64>)]) -> ErrorCode {
@@ -94,7 +94,7 @@ fn every_kind_of_entity_has_its_own_quotas() {
 }
 
 #[test]
-fn names_and_values_that_mean_nothing_are_refused_and_change_nothing() {
+fn invalid_entities_and_values_are_rejected() {
     let mut cluster = Cluster::new();
     let long = "x".repeat(40_000);
     let entities: [Parts<'_>; 8] = [
@@ -108,8 +108,8 @@ fn names_and_values_that_mean_nothing_are_refused_and_change_nothing() {
         &[("user", Some(&long))],
     ];
     for parts in entities {
-        let answer = set(&mut cluster, parts, &[("producer_byte_rate", Some(1.0))]);
-        assert_eq!(answer, ErrorCode::InvalidRequest, "{parts:?}");
+        let response = set(&mut cluster, parts, &[("producer_byte_rate", Some(1.0))]);
+        assert_eq!(response, ErrorCode::InvalidRequest, "{parts:?}");
     }
     let wrong = [
         ("producer_byte_rate", 0.0),
@@ -131,7 +131,7 @@ fn names_and_values_that_mean_nothing_are_refused_and_change_nothing() {
 }
 
 #[test]
-fn entities_are_independent_and_each_stands_once() {
+fn entities_are_independent_and_duplicates_are_rejected() {
     let mut cluster = Cluster::new();
     let rate = [("producer_byte_rate", Some(7.0))];
     let asked = || {
@@ -147,11 +147,11 @@ fn entities_are_independent_and_each_stands_once() {
 }
 
 #[test]
-fn a_short_request_makes_no_endless_records() {
+fn the_size_of_the_resulting_records_is_limited() {
     let mut cluster = Cluster::new();
     let name = "x".repeat(30_000);
     let ops: Vec<_> = (0..200).map(|key| (format!("key-{key}"), None)).collect();
     let ops: Vec<_> = ops.iter().map(|(key, value)| (key.as_str(), *value)).collect();
-    let answer = set(&mut cluster, &[("user", Some(&name))], &ops);
-    assert_eq!(answer, ErrorCode::PolicyViolation);
+    let response = set(&mut cluster, &[("user", Some(&name))], &ops);
+    assert_eq!(response, ErrorCode::PolicyViolation);
 }

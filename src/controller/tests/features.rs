@@ -20,9 +20,9 @@ fn set(cluster: &mut Cluster, updates: &[(&str, i16, i8)], validate_only: bool) 
         validate_only,
         ..Default::default()
     };
-    let answer = cluster.decide(|context| update(context, &request, KRAFT_VERSION));
-    let codes: Vec<_> = answer.results.iter().map(|it| ErrorCode::from_wire(it.error_code)).collect();
-    assert_eq!(answer.error_code == 0, codes.iter().all(|code| *code == ErrorCode::None));
+    let response = cluster.decide(|context| update(context, &request, KRAFT_VERSION));
+    let codes: Vec<_> = response.results.iter().map(|it| ErrorCode::from_wire(it.error_code)).collect();
+    assert_eq!(response.error_code == 0, codes.iter().all(|code| *code == ErrorCode::None));
     codes
 }
 
@@ -78,7 +78,7 @@ fn there_is_no_way_back_from_kafka_4_4_to_4_3() {
 }
 
 #[test]
-fn the_level_that_the_quorum_is_at_is_no_change_and_no_other_is_taken() {
+fn only_the_current_kraft_version_is_accepted() {
     let mut cluster = Cluster::new();
     let before = cluster.image.clone();
     let all = [
@@ -105,8 +105,8 @@ fn the_level_that_the_quorum_is_at_is_no_change_and_no_other_is_taken() {
         ..Default::default()
     };
     let request = UpdateFeaturesRequest { feature_updates: vec![key], ..Default::default() };
-    let answer = cluster.decide(|context| update(context, &request, 0));
-    let why = answer.results[0].error_message.as_deref().unwrap();
+    let response = cluster.decide(|context| update(context, &request, 0));
+    let why = response.results[0].error_message.as_deref().unwrap();
     assert!(why.contains("controller.quorum.voters"), "{why}");
 }
 

@@ -2,14 +2,14 @@
 //! is held against what must be true of every image.
 
 mod acls;
+mod broker_lifecycle;
 mod client_quotas;
 mod features;
-mod life;
-mod mutated;
+mod mutation_quotas;
 mod partitions;
-mod placed;
+mod placement;
 mod random;
-mod reassigned;
+mod reassignment;
 mod tokens;
 
 use std::sync::Arc;
@@ -34,10 +34,10 @@ use klamm_security::Principal;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::brokers::{FEATURES, NodeIdentity, register_broker as broker_record};
-use super::decision::{Answer, Context, Decision, Needs, on_behalf_of};
+use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
 use super::envelope::Client;
 use super::heartbeats::{connection_lost, heartbeat, tick};
-use super::mutations::Mutations;
+use super::mutations::MutationQuotas;
 use super::registrations::register_broker;
 use super::sessions::BrokerSessions;
 use super::topics::create;
@@ -54,10 +54,10 @@ struct Cluster {
     next_id: u64,
     next_start: usize,
     /// The incarnation with which each broker registered last.
-    lives: u8,
+    incarnations: u8,
     /// Of who asks.
     authorization: Authorization,
-    mutations: Mutations,
+    mutations: MutationQuotas,
 }
 
 impl Cluster {
@@ -66,7 +66,7 @@ impl Cluster {
         Self::at_level(33, true)
     }
 
-    fn at_level(level: i16, tracks_eligible: bool) -> Self {
+    fn at_level(level: i16, is_elr_enabled: bool) -> Self {
         let (config, _) = BrokerConfig::load(Layers { node: Some(100), ..Layers::default() }).unwrap();
         let mut cluster = Self {
             image: Image::default(),
@@ -75,11 +75,11 @@ impl Cluster {
             elapsed_ms: 0,
             next_id: 0,
             next_start: 0,
-            lives: 0,
+            incarnations: 0,
             authorization: Authorization::ALL,
-            mutations: Mutations::default(),
+            mutations: MutationQuotas::default(),
         };
-        let finalised = FEATURES.iter().filter(|(name, ..)| tracks_eligible || !name.starts_with("eligible"));
+        let finalised = FEATURES.iter().filter(|(name, ..)| is_elr_enabled || !name.starts_with("eligible"));
         let records = finalised.map(|&(name, .., default)| {
             let feature_level = if name == "metadata.version" { level } else { default };
             FeatureLevelRecord { name: name.into(), feature_level, ..Default::default() }.into()
@@ -111,7 +111,7 @@ impl Cluster {
     fn decide<A>(&mut self, decide: impl FnOnce(&mut Context<'_>) -> Decision<A>) -> A {
         let mut builder = self.image.builder();
         let next_id = &mut self.next_id;
-        let mut draw_id = || {
+        let mut generate_id = || {
             *next_id += 1;
             Uuid(u128::from(*next_id + (1 << 40)).to_be_bytes())
         };
@@ -120,7 +120,7 @@ impl Cluster {
             config: &self.config,
             static_config: &self.config,
             node_id: 100,
-            draw_id: &mut draw_id,
+            generate_id: &mut generate_id,
             next_start: &mut self.next_start,
             sessions: &mut self.sessions,
             elapsed_ms: self.elapsed_ms,
@@ -131,15 +131,15 @@ impl Cluster {
             mutations: &mut self.mutations,
             throttle_time_ms: 0,
         };
-        let Decision { records, answer } = decide(&mut context);
+        let Decision { records, response } = decide(&mut context);
         let decided = builder.finish(self.image.end_offset() + records.len() as i64, LeaderEpoch(1));
         self.write(records);
         assert_eq!(self.image, decided, "what is decided on is what the records say");
-        answer
+        response
     }
 
     /// Decides as for a client of this name, which asks in `version`.
-    fn ask<R: Request<Response: Answer> + 'static>(
+    fn decide_as<R: Request<Response: DecisionResponse> + 'static>(
         &mut self,
         user: &str,
         version: i16,
@@ -149,7 +149,7 @@ impl Cluster {
         let origin =
             Origin { principal: Arc::new(Principal::user(user)), host: Origin::LOCALHOST, api: R::KEY };
         let client = Client { origin, client_id: "app".into(), version };
-        let decide = on_behalf_of(Some(Arc::new(client)), Needs::Names, decide);
+        let decide = on_behalf_of(Some(Arc::new(client)), RequiredAcl::PerResource, decide);
         self.decide(|context| decide(context, request))
     }
 
@@ -158,8 +158,8 @@ impl Cluster {
     }
 
     fn registration(&mut self, broker: i32, previous_broker_epoch: i64) -> BrokerRegistrationRequest {
-        self.lives += 1;
-        registration(broker, self.lives, previous_broker_epoch)
+        self.incarnations += 1;
+        registration(broker, self.incarnations, previous_broker_epoch)
     }
 
     fn register(&mut self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
@@ -179,8 +179,8 @@ impl Cluster {
     }
 
     fn start_with(&mut self, request: &BrokerRegistrationRequest) {
-        let answer = self.register(request);
-        assert_eq!(ErrorCode::from_wire(answer.error_code), ErrorCode::None);
+        let response = self.register(request);
+        assert_eq!(ErrorCode::from_wire(response.error_code), ErrorCode::None);
         let beat = self.beat(request.broker_id);
         assert!(!beat.is_fenced && beat.is_caught_up);
     }
@@ -200,7 +200,7 @@ impl Cluster {
     }
 
     /// A heartbeat that wants to stop.
-    fn ask_to_stop(&mut self, broker: i32) -> BrokerHeartbeatResponse {
+    fn request_shutdown(&mut self, broker: i32) -> BrokerHeartbeatResponse {
         self.beat_with(&BrokerHeartbeatRequest {
             broker_id: broker,
             broker_epoch: self.epoch_of(broker),
@@ -218,7 +218,7 @@ impl Cluster {
     /// Time passes, and what is due by then is decided.
     fn pass(&mut self, ms: i64) {
         self.elapsed_ms += ms;
-        self.decide(|context| Decision { records: tick(context), answer: () });
+        self.decide(|context| Decision { records: tick(context), response: () });
     }
 
     /// A topic whose partitions have these replicas.
@@ -242,8 +242,8 @@ impl Cluster {
             ..Default::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..Default::default() };
-        let answer = self.decide(|context| create(context, &request));
-        assert_eq!(answer.topics[0].error_code, 0, "{:?}", answer.topics[0].error_message);
+        let response = self.decide(|context| create(context, &request));
+        assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
     }
 
     fn partition(&self, topic: &str, partition: i32) -> &PartitionRegistration {
@@ -251,7 +251,7 @@ impl Cluster {
     }
 
     /// The first partition as `leader isr elr`, for short.
-    fn standing(&self, topic: &str) -> (i32, Vec<i32>, Vec<i32>) {
+    fn leader_isr_elr(&self, topic: &str) -> (i32, Vec<i32>, Vec<i32>) {
         let partition = self.partition(topic, 0);
         (partition.leader, partition.isr.clone(), partition.eligible_leader_replicas.clone())
     }
@@ -303,9 +303,9 @@ impl Cluster {
     }
 }
 
-fn partition_code(answer: &AlterPartitionResponse) -> ErrorCode {
-    assert_eq!(answer.error_code, 0);
-    ErrorCode::from_wire(answer.topics[0].partitions[0].error_code)
+fn partition_code(response: &AlterPartitionResponse) -> ErrorCode {
+    assert_eq!(response.error_code, 0);
+    ErrorCode::from_wire(response.topics[0].partitions[0].error_code)
 }
 
 fn directory_of(broker: i32) -> Uuid {
@@ -344,9 +344,9 @@ fn check_image(image: &Image) {
         for (index, partition) in &topic.partitions {
             check_partition(image, partition).unwrap_or_else(|why| {
                 let brokers = image.brokers().values();
-                let standing: Vec<_> =
+                let leader_isr_elr: Vec<_> =
                     brokers.map(|it| (it.id, it.fenced, it.in_controlled_shutdown, &it.log_dirs)).collect();
-                panic!("{}-{index}: {why}\n{partition:?}\n{standing:?}", topic.name)
+                panic!("{}-{index}: {why}\n{partition:?}\n{leader_isr_elr:?}", topic.name)
             });
         }
     }
@@ -354,7 +354,7 @@ fn check_image(image: &Image) {
 
 fn check_partition(image: &Image, partition: &PartitionRegistration) -> Result<(), &'static str> {
     let PartitionRegistration { replicas, isr, eligible_leader_replicas: eligible, leader, .. } = partition;
-    let tracks = super::partition_change::tracks_eligible(image);
+    let tracks = super::partition_change::is_elr_enabled(image);
     let is_set = |ids: &[i32]| (0..ids.len()).all(|at| !ids[..at].contains(&ids[at]));
     let rules = [
         (is_set(replicas) && is_set(isr) && is_set(eligible), "a replica stands twice"),
@@ -405,7 +405,7 @@ fn check_growth(before: &Image, after: &Image) {
 
 /// The record of a broker that a lone node writes; both ways to register say the same.
 #[test]
-fn a_registration_on_the_wire_says_what_a_lone_node_writes_of_itself() {
+fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     let mut cluster = Cluster::new();
     cluster.write(Vec::new());
     let end = cluster.image.end_offset();

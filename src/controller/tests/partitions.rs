@@ -14,20 +14,24 @@ fn kip_966_replicas_that_leave_with_too_few_in_sync_stay_eligible() {
     let mut cluster = Cluster::with_brokers(3);
     cluster.create("t", &[&[1, 2, 3]], MIN_TWO);
     cluster.kill(1);
-    assert_eq!(cluster.standing("t"), (2, vec![2, 3], vec![]), "two are enough");
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2, 3], vec![]), "two are enough");
     cluster.kill(2);
-    assert_eq!(cluster.standing("t"), (3, vec![3], vec![2]));
+    assert_eq!(cluster.leader_isr_elr("t"), (3, vec![3], vec![2]));
     cluster.kill(3);
-    assert_eq!(cluster.standing("t"), (-1, vec![], vec![2, 3]));
+    assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![], vec![2, 3]));
     assert_eq!(cluster.partition("t", 0).last_known_elr, [3]);
     // 1 left while enough were in sync: it may lack what was committed since.
     cluster.start(1);
-    assert_eq!(cluster.standing("t").0, -1);
+    assert_eq!(cluster.leader_isr_elr("t").0, -1);
     cluster.start(2);
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![3]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![3]));
     assert_eq!(cluster.partition("t", 0).leader_recovery_state, LeaderRecoveryState::Recovered);
     assert_eq!(cluster.set_isr("t", &[2, 1]), ErrorCode::None);
-    assert_eq!(cluster.standing("t"), (2, vec![2, 1], vec![]), "enough are in sync: nobody else is needed");
+    assert_eq!(
+        cluster.leader_isr_elr("t"),
+        (2, vec![2, 1], vec![]),
+        "enough are in sync: nobody else is needed"
+    );
 }
 
 #[test]
@@ -37,11 +41,15 @@ fn kafka_18106_an_unclean_restart_of_the_last_in_sync_leaves_it_to_an_eligible_r
     cluster.kill(1);
     cluster.kill(2);
     cluster.kill(3);
-    assert_eq!(cluster.standing("t"), (-1, vec![], vec![2, 3]));
+    assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![], vec![2, 3]));
     cluster.start_uncleanly(3);
-    assert_eq!(cluster.standing("t"), (-1, vec![], vec![2]), "it may have lost what it had acknowledged");
+    assert_eq!(
+        cluster.leader_isr_elr("t"),
+        (-1, vec![], vec![2]),
+        "it may have lost what it had acknowledged"
+    );
     cluster.start(2);
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
 }
 
 #[test]
@@ -51,10 +59,14 @@ fn kafka_18635_an_unclean_restart_is_seen_whatever_the_registration_leaves_out()
         cluster.create("t", &[&[1, 2]], MIN_TWO);
         cluster.kill(1);
         cluster.kill(2);
-        assert_eq!(cluster.standing("t"), (-1, vec![], vec![1, 2]));
+        assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![], vec![1, 2]));
         let request = cluster.registration(1, previous_epoch);
         cluster.start_with(&request);
-        assert_eq!(cluster.standing("t"), (-1, vec![], vec![2]), "epoch {previous_epoch} is not its last");
+        assert_eq!(
+            cluster.leader_isr_elr("t"),
+            (-1, vec![], vec![2]),
+            "epoch {previous_epoch} is not its last"
+        );
     }
 }
 
@@ -67,15 +79,15 @@ fn kafka_19522_a_last_known_leader_that_is_fenced_is_not_elected() {
     cluster.start_uncleanly(2);
     let request = cluster.registration(1, -1);
     cluster.register(&request);
-    assert_eq!(cluster.standing("t"), (-1, vec![], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![], vec![]));
     assert_eq!(cluster.partition("t", 0).last_known_elr, [1]);
     // Others come and go, and elections are asked for, while it is fenced.
     cluster.kill(3);
     cluster.start(3);
     elect(&mut cluster, 0, &["t"]);
-    assert_eq!(cluster.standing("t").0, -1);
+    assert_eq!(cluster.leader_isr_elr("t").0, -1);
     cluster.beat(1);
-    assert_eq!(cluster.standing("t"), (1, vec![1], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (1, vec![1], vec![]));
     let partition = cluster.partition("t", 0);
     assert_eq!(partition.leader_recovery_state, LeaderRecoveryState::Recovering, "records may be gone");
     assert!(partition.last_known_elr.is_empty());
@@ -91,7 +103,7 @@ fn kip_903_a_wiped_follower_is_not_taken_in_by_the_request_made_before() {
     cluster.kill(3);
     cluster.start_uncleanly(3);
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::IneligibleReplica);
-    assert_eq!(cluster.standing("t").1, [1, 2]);
+    assert_eq!(cluster.leader_isr_elr("t").1, [1, 2]);
     assert_eq!(cluster.set_isr("t", &[1, 2, 3]), ErrorCode::None, "it caught up anew");
 }
 
@@ -144,54 +156,54 @@ fn an_isr_is_changed_only_on_the_registration_as_it_is() {
     ];
     for (request, expected) in cases {
         assert_eq!(partition_code(&cluster.alter(&request)), expected);
-        assert_eq!(cluster.standing("t").1, [1, 2, 3]);
+        assert_eq!(cluster.leader_isr_elr("t").1, [1, 2, 3]);
     }
     let stale = with(&|it| it.broker_epoch -= 1);
     assert_eq!(cluster.alter(&stale).error_code, ErrorCode::StaleBrokerEpoch.code());
-    let answer = cluster.alter(&good);
-    let partition = &answer.topics[0].partitions[0];
+    let response = cluster.alter(&good);
+    let partition = &response.topics[0].partitions[0];
     assert_eq!((partition.error_code, &partition.isr[..]), (0, &[1, 2][..]));
     assert_eq!(partition.partition_epoch, cluster.partition("t", 0).partition_epoch);
     assert_eq!(partition_code(&cluster.alter(&good)), ErrorCode::InvalidUpdateVersion, "it has moved on");
 }
 
 #[test]
-fn who_is_fenced_or_stops_is_not_taken_into_the_isr() {
+fn fenced_and_stopping_brokers_cannot_join_the_isr() {
     let mut cluster = Cluster::with_brokers(3);
     cluster.create("t", &[&[1, 2, 3], &[2, 1, 3]], &[]);
     cluster.kill(3);
     assert_eq!(cluster.set_isr("t", &[1, 2, 3]), ErrorCode::IneligibleReplica);
-    cluster.ask_to_stop(2);
+    cluster.request_shutdown(2);
     assert_eq!(cluster.set_isr("t", &[1, 2]), ErrorCode::IneligibleReplica);
 }
 
 #[test]
-fn nobody_out_of_sync_leads_but_where_it_is_configured() {
+fn unclean_election_happens_only_if_enabled() {
     for (unclean, expected) in [("false", -1), ("true", 2)] {
         let mut cluster = Cluster::with_brokers(2);
         cluster.create("t", &[&[1, 2]], &[("unclean.leader.election.enable", unclean)]);
         assert_eq!(cluster.set_isr("t", &[1]), ErrorCode::None);
         cluster.kill(1);
-        assert_eq!(cluster.standing("t").0, expected);
+        assert_eq!(cluster.leader_isr_elr("t").0, expected);
         let recovers = cluster.partition("t", 0).leader_recovery_state == LeaderRecoveryState::Recovering;
         assert_eq!(recovers, expected == 2);
     }
 }
 
 #[test]
-fn a_topic_that_is_allowed_to_lose_records_later_gets_its_leader_by_and_by() {
+fn enabling_unclean_election_later_eventually_elects_a_leader() {
     let mut cluster = Cluster::with_brokers(2);
     cluster.create("t", &[&[1, 2]], &[]);
     cluster.set_isr("t", &[1]);
     cluster.kill(1);
     cluster.set_cluster_setting("unclean.leader.election.enable", "true");
     cluster.pass(1);
-    assert_eq!(cluster.standing("t").0, -1);
+    assert_eq!(cluster.leader_isr_elr("t").0, -1);
     for _ in 0..100 {
         cluster.beat(2);
         cluster.pass(5_000);
     }
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
 }
 
 #[test]
@@ -214,13 +226,13 @@ fn without_eligible_replicas_the_last_in_sync_stays_in_sync() {
     (1..=2).for_each(|broker| cluster.start(broker));
     cluster.create("t", &[&[1, 2]], MIN_TWO);
     cluster.kill(1);
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
     cluster.kill(2);
-    assert_eq!(cluster.standing("t"), (-1, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![2], vec![]));
     cluster.start(1);
-    assert_eq!(cluster.standing("t").0, -1);
+    assert_eq!(cluster.leader_isr_elr("t").0, -1);
     cluster.start_uncleanly(2);
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
 }
 
 #[test]
@@ -245,13 +257,13 @@ fn elect(cluster: &mut Cluster, election_type: i8, topics: &[&str]) -> ElectLead
     cluster.decide(|context| elect_leaders(context, &request))
 }
 
-fn elected(answer: &ElectLeadersResponse) -> ErrorCode {
-    assert_eq!(answer.error_code, 0);
-    ErrorCode::from_wire(answer.replica_election_results[0].partition_result[0].error_code)
+fn elected(response: &ElectLeadersResponse) -> ErrorCode {
+    assert_eq!(response.error_code, 0);
+    ErrorCode::from_wire(response.replica_election_results[0].partition_result[0].error_code)
 }
 
 #[test]
-fn elections_that_are_asked_for_take_the_preferred_or_whoever_is_up() {
+fn elect_leaders_runs_preferred_and_unclean_elections() {
     let mut cluster = Cluster::with_brokers(2);
     cluster.create("t", &[&[1, 2]], &[]);
     assert_eq!(elected(&elect(&mut cluster, 0, &["t"])), ErrorCode::ElectionNotNeeded);
@@ -262,13 +274,13 @@ fn elections_that_are_asked_for_take_the_preferred_or_whoever_is_up() {
     assert_eq!(elected(&elect(&mut cluster, 0, &["t"])), ErrorCode::PreferredLeaderNotAvailable);
     cluster.set_isr("t", &[2, 1]);
     assert_eq!(elected(&elect(&mut cluster, 0, &["t"])), ErrorCode::None);
-    assert_eq!(cluster.standing("t"), (1, vec![2, 1], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (1, vec![2, 1], vec![]));
     assert_eq!(elected(&elect(&mut cluster, 1, &["t"])), ErrorCode::ElectionNotNeeded);
     cluster.set_isr("t", &[1]);
     cluster.kill(1);
-    assert_eq!(cluster.standing("t").0, -1);
+    assert_eq!(cluster.leader_isr_elr("t").0, -1);
     assert_eq!(elected(&elect(&mut cluster, 1, &["t"])), ErrorCode::None);
-    assert_eq!(cluster.standing("t"), (2, vec![2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
     cluster.kill(2);
     assert_eq!(elected(&elect(&mut cluster, 1, &["t"])), ErrorCode::EligibleLeadersNotAvailable);
     assert_eq!(elect(&mut cluster, 2, &["t"]).error_code, ErrorCode::InvalidRequest.code());
@@ -281,8 +293,8 @@ fn an_election_of_all_leaves_out_what_needs_none() {
     cluster.kill(1);
     cluster.start(1);
     let request = ElectLeadersRequest { election_type: 0, topic_partitions: None, ..Default::default() };
-    let answer = cluster.decide(|context| elect_leaders(context, &request));
-    let results = &answer.replica_election_results[0].partition_result;
+    let response = cluster.decide(|context| elect_leaders(context, &request));
+    let results = &response.replica_election_results[0].partition_result;
     assert_eq!((results.len(), results[0].partition_id), (1, 0));
 }
 
@@ -296,13 +308,13 @@ fn leaderships_go_back_to_the_preferred_replicas_by_themselves() {
     // The controller thread wakes for it though every broker is heard of in time.
     assert_eq!(cluster.sessions.next_deadline_ms(&cluster.image), Some(i64::MIN));
     let mut passed_ms = 0;
-    while cluster.standing("t").0 == 2 {
+    while cluster.leader_isr_elr("t").0 == 2 {
         assert!(passed_ms <= 300_000, "leader.imbalance.check.interval.seconds has passed");
         cluster.beat(1);
         cluster.beat(2);
         cluster.pass(5_000);
         passed_ms += 5_000;
     }
-    assert_eq!(cluster.standing("t"), (1, vec![2, 1], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (1, vec![2, 1], vec![]));
     assert!(passed_ms > 200_000);
 }

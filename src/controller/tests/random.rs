@@ -67,7 +67,7 @@ fn step(
             cluster.register(&request);
         }
         5 => {
-            cluster.ask_to_stop(broker);
+            cluster.request_shutdown(broker);
         }
         6 if cluster.image.topics().len() < 4 => create_some(cluster, random, made),
         7 => {

@@ -13,8 +13,8 @@ use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTok
 use klamm_security::Principal;
 
 use super::*;
-use crate::decision::Refusal;
-use crate::tokens::{self, Asker};
+use crate::decision::Rejection;
+use crate::tokens::{self, Requester};
 
 const NOW: i64 = 1_700_000_000_000;
 const DAY: i64 = 86_400_000;
@@ -54,7 +54,7 @@ impl Cluster {
         principal: &Principal,
         request: &CreateDelegationTokenRequest,
     ) -> CreateDelegationTokenResponse {
-        self.decide(|context| tokens::create(context, request, Asker { principal, now_ms: NOW }))
+        self.decide(|context| tokens::create(context, request, Requester { principal, now_ms: NOW }))
     }
 
     /// The code, and how long the token is good after [`NOW`].
@@ -62,8 +62,9 @@ impl Cluster {
         let request =
             RenewDelegationTokenRequest { hmac: hmac.to_vec().into(), renew_period_ms, ..Default::default() };
         let principal = &Principal::user(user);
-        let answer = self.decide(|context| tokens::renew(context, &request, Asker { principal, now_ms }));
-        (ErrorCode::from_wire(answer.error_code), answer.expiry_timestamp_ms - NOW)
+        let response =
+            self.decide(|context| tokens::renew(context, &request, Requester { principal, now_ms }));
+        (ErrorCode::from_wire(response.error_code), response.expiry_timestamp_ms - NOW)
     }
 
     fn expire(
@@ -76,8 +77,9 @@ impl Cluster {
         let hmac = hmac.to_vec().into();
         let request = ExpireDelegationTokenRequest { hmac, expiry_time_period_ms, ..Default::default() };
         let principal = &Principal::user(user);
-        let answer = self.decide(|context| tokens::expire(context, &request, Asker { principal, now_ms }));
-        (ErrorCode::from_wire(answer.error_code), answer.expiry_timestamp_ms)
+        let response =
+            self.decide(|context| tokens::expire(context, &request, Requester { principal, now_ms }));
+        (ErrorCode::from_wire(response.error_code), response.expiry_timestamp_ms)
     }
 }
 
@@ -166,14 +168,14 @@ fn tokens_are_refused_with_kafkas_codes() {
             ErrorCode::UnsupportedVersion,
         ),
     ] {
-        let answer = cluster.make(&who, request);
-        assert_eq!(ErrorCode::from_wire(answer.error_code), code);
-        assert!(answer.hmac.is_empty() && cluster.image.delegation_tokens().is_empty());
+        let response = cluster.make(&who, request);
+        assert_eq!(ErrorCode::from_wire(response.error_code), code);
+        assert!(response.hmac.is_empty() && cluster.image.delegation_tokens().is_empty());
     }
 }
 
 #[test]
-fn whoever_asks_for_somebody_else_needs_a_right_to_that_user() {
+fn creating_a_token_for_another_user_requires_permission() {
     let mut cluster = with(
         33,
         &[
@@ -190,18 +192,18 @@ fn whoever_asks_for_somebody_else_needs_a_right_to_that_user() {
             api: ApiKey::CreateDelegationToken,
         };
         cluster.authorization = Authorization::new(&authorizer, cluster.image.acls().index(), &origin);
-        let answer = cluster.make(&Principal::user(user), &of("User", "bert"));
-        assert_eq!(ErrorCode::from_wire(answer.error_code), code);
-        assert_eq!((&*answer.principal_name, &*answer.token_requester_principal_name), ("bert", user));
+        let response = cluster.make(&Principal::user(user), &of("User", "bert"));
+        assert_eq!(ErrorCode::from_wire(response.error_code), code);
+        assert_eq!((&*response.principal_name, &*response.token_requester_principal_name), ("bert", user));
         assert_eq!(cluster.make(&Principal::user(user), &of("User", user)).error_code, 0, "for itself");
     }
 }
 
 #[test]
-fn a_token_that_could_not_be_written_is_not_told() {
+fn a_token_that_could_not_be_written_is_not_returned() {
     let mut made = signing().make(&Principal::user("anna"), &renewers(&[]));
     assert!(!made.hmac.is_empty() && !made.token_id.is_empty());
-    made.refuse(&Refusal { code: ErrorCode::NotController, message: String::new() });
+    made.reject(&Rejection { code: ErrorCode::NotController, message: String::new() });
     assert_eq!(made.codes(), [ErrorCode::NotController.code()]);
     assert!(made.hmac.is_empty() && made.token_id.is_empty());
 }

@@ -16,7 +16,7 @@ use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_types::Uuid;
 
 use super::brokers::feature_records;
-use super::decision::{Answer, Context, Decision};
+use super::decision::{Context, Decision, DecisionResponse};
 use super::term::{Around, Term, opening};
 use super::{
     alter_partition, elect_leaders, heartbeats, reassignments, registrations, topic_changes, topics,
@@ -72,15 +72,15 @@ impl<W> Term<W> {
         &mut self,
         question: &Question,
         around: Around<'_>,
-        draw_id: &mut dyn FnMut() -> Uuid,
+        generate_id: &mut dyn FnMut() -> Uuid,
     ) -> Decided {
-        let (mut builder, mut desk) = self.desk(around);
-        let (records, reply) = answer(&mut desk.context(&mut builder, draw_id), question);
+        let (mut builder, mut decision_state) = self.decision_state(around);
+        let (records, reply) = decide(&mut decision_state.context(&mut builder, generate_id), question);
         Decided { records, builder, reply }
     }
 }
 
-fn answer(context: &mut Context<'_>, question: &Question) -> (Vec<MetadataRecord>, Reply) {
+fn decide(context: &mut Context<'_>, question: &Question) -> (Vec<MetadataRecord>, Reply) {
     match question {
         Question::Begin => {
             let features: Vec<MetadataRecord> = feature_records().collect();
@@ -102,10 +102,13 @@ fn answer(context: &mut Context<'_>, question: &Question) -> (Vec<MetadataRecord
     }
 }
 
-fn with<A: Answer>(decision: Decision<A>, reply: impl FnOnce(A) -> Reply) -> (Vec<MetadataRecord>, Reply) {
-    (decision.records, reply(decision.answer))
+fn with<A: DecisionResponse>(
+    decision: Decision<A>,
+    reply: impl FnOnce(A) -> Reply,
+) -> (Vec<MetadataRecord>, Reply) {
+    (decision.records, reply(decision.response))
 }
 
-fn done<A: Answer>(decision: Decision<A>) -> (Vec<MetadataRecord>, Reply) {
+fn done<A: DecisionResponse>(decision: Decision<A>) -> (Vec<MetadataRecord>, Reply) {
     with(decision, |_| Reply::Done)
 }

@@ -71,10 +71,10 @@ fn fenced_brokers_come_last_and_never_first() {
 }
 
 #[test]
-fn who_is_on_its_way_down_gets_nothing_new() {
+fn a_broker_in_controlled_shutdown_gets_no_new_replicas() {
     let mut cluster = Cluster::with_brokers(2);
     cluster.create("t", &[&[1, 2]], &[]);
-    cluster.ask_to_stop(1);
+    cluster.request_shutdown(1);
     assert!(place(&cluster.image, 1, 2, &mut 0).is_err());
     assert_eq!(place(&cluster.image, 2, 1, &mut 0).unwrap(), [[2], [2]]);
 }
@@ -84,5 +84,5 @@ fn a_partition_begins_with_those_in_sync_that_are_up() {
     let mut cluster = Cluster::with_brokers(3);
     cluster.kill(1);
     cluster.create("t", &[&[1, 2, 3]], &[]);
-    assert_eq!(cluster.standing("t"), (2, vec![2, 3], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2, 3], vec![]));
 }

@@ -23,8 +23,8 @@ fn reassign_with(cluster: &mut Cluster, replicas: Option<&[i32]>, may_change_fac
         }],
         ..Default::default()
     };
-    let answer = cluster.decide(|context| reassignments::alter(context, &request));
-    ErrorCode::from_wire(answer.responses[0].partitions[0].error_code)
+    let response = cluster.decide(|context| reassignments::alter(context, &request));
+    ErrorCode::from_wire(response.responses[0].partitions[0].error_code)
 }
 
 fn reassign(cluster: &mut Cluster, replicas: &[i32]) -> ErrorCode {
@@ -55,7 +55,7 @@ fn a_move_ends_when_every_replica_that_stays_is_in_sync() {
     let before = cluster.partition("t", 0).leader_epoch;
     assert_eq!(cluster.set_isr("t", &[1, 2, 3, 4]), ErrorCode::NewLeaderElected, "1 leads no more");
     assert_eq!(moving(&mut cluster), None);
-    assert_eq!(cluster.standing("t"), (3, vec![3, 4], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (3, vec![3, 4], vec![]));
     assert_eq!(cluster.partition("t", 0).replicas, [3, 4]);
     assert_eq!(cluster.partition("t", 0).directories, [directory_of(3), directory_of(4)]);
     assert!(cluster.partition("t", 0).leader_epoch > before);
@@ -67,7 +67,7 @@ fn a_leader_that_stays_begins_an_epoch_when_others_are_removed() {
     reassign(&mut cluster, &[1, 3]);
     let before = cluster.partition("t", 0).leader_epoch;
     assert_eq!(cluster.set_isr("t", &[1, 2, 3]), ErrorCode::None);
-    assert_eq!(cluster.standing("t"), (1, vec![1, 3], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (1, vec![1, 3], vec![]));
     assert_eq!(cluster.partition("t", 0).leader_epoch, before + 1, "2 is not to follow it any more");
 }
 
@@ -89,7 +89,7 @@ fn a_move_that_is_cancelled_leaves_what_was_there() {
     cluster.set_isr("t", &[1, 2, 3]);
     assert_eq!(reassign_with(&mut cluster, None, true), ErrorCode::None);
     assert_eq!((moving(&mut cluster), cluster.partition("t", 0).replicas.clone()), (None, vec![1, 2]));
-    assert_eq!(cluster.standing("t"), (1, vec![1, 2], vec![]));
+    assert_eq!(cluster.leader_isr_elr("t"), (1, vec![1, 2], vec![]));
 }
 
 #[test]
@@ -100,18 +100,22 @@ fn a_move_is_not_cancelled_where_that_would_lose_records() {
         reassign(&mut cluster, &[3, 4]);
         cluster.set_isr("t", &[1, 3]);
         cluster.kill(1);
-        assert_eq!(cluster.standing("t").1, [3]);
+        assert_eq!(cluster.leader_isr_elr("t").1, [3]);
         assert_eq!(reassign_with(&mut cluster, None, true), expected);
         if unclean == "false" {
             cluster.kill(3);
-            assert_eq!(cluster.standing("t"), (-1, vec![], vec![3]), "nobody else is known to have all");
+            assert_eq!(
+                cluster.leader_isr_elr("t"),
+                (-1, vec![], vec![3]),
+                "nobody else is known to have all"
+            );
             assert_eq!(reassign_with(&mut cluster, None, true), expected);
         }
     }
 }
 
 #[test]
-fn a_later_move_takes_the_place_of_one_on_its_way() {
+fn a_new_reassignment_replaces_one_in_progress() {
     let mut cluster = four_brokers(&[1, 2]);
     reassign(&mut cluster, &[1, 3]);
     assert_eq!(reassign(&mut cluster, &[1, 4]), ErrorCode::None);
@@ -121,7 +125,7 @@ fn a_later_move_takes_the_place_of_one_on_its_way() {
 }
 
 #[test]
-fn moves_to_nobody_to_strangers_or_twice_to_one_are_refused() {
+fn empty_unknown_and_duplicate_replicas_are_rejected() {
     let mut cluster = four_brokers(&[1, 2]);
     for replicas in [&[][..], &[1, 9], &[3, 3]] {
         assert_eq!(reassign(&mut cluster, replicas), ErrorCode::InvalidReplicaAssignment);

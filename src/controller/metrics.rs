@@ -13,7 +13,7 @@ use klamm_types::Offset;
 const RECOVERING: i8 = 1;
 
 #[derive(Debug, Default)]
-pub struct Tally {
+pub struct ControllerMetrics {
     unclean_elections: AtomicU64,
     appended: AtomicU64,
     commits: AtomicU64,
@@ -22,7 +22,7 @@ pub struct Tally {
     pub channel: Arc<Traffic>,
 }
 
-impl Tally {
+impl ControllerMetrics {
     /// These records are decided on, and go into the log.
     pub(super) fn decided(&self, records: &[MetadataRecord]) {
         let is_unclean = |record: &&MetadataRecord| matches!(record, MetadataRecord::PartitionChange(change) if change.leader_recovery_state == RECOVERING);
@@ -66,7 +66,7 @@ impl Uncommitted {
         self.0.push_back((end_offset, now));
     }
 
-    pub(super) fn agreed(&mut self, high_watermark: Offset, now: Duration, tally: &Tally) {
+    pub(super) fn agreed(&mut self, high_watermark: Offset, now: Duration, tally: &ControllerMetrics) {
         while let Some((_, since)) = self.0.front().filter(|(end, _)| *end <= high_watermark) {
             tally.committed(now.saturating_sub(*since));
             self.0.pop_front();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_protocol::ErrorCode;
 use klamm_types::LeaderEpoch;
 
-use super::super::decision::{Answer, Context, Decision, Refusal};
+use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
 use super::super::sessions::BrokerSessions;
@@ -13,65 +13,65 @@ use super::super::term::{Around, Term, opening};
 use super::Member;
 
 /// A term, and who waits for what was decided in it.
-pub(super) type Office = Term<Vec<Box<dyn Job>>>;
+pub(super) type ActiveTerm = Term<Vec<Box<dyn Job>>>;
 
 /// Refuses what waits.
-pub(super) fn refuse(office: Office, refusal: &Refusal) {
-    for job in office.end().flatten() {
-        job.answer(Some(refusal));
+pub(super) fn reject(active: ActiveTerm, rejection: &Rejection) {
+    for job in active.end().flatten() {
+        job.respond(Some(rejection));
     }
 }
 
 /// The answer of what nobody has asked for.
-impl Answer for () {
-    fn refuse(&mut self, _: &Refusal) {}
+impl DecisionResponse for () {
+    fn reject(&mut self, _: &Rejection) {}
 }
 
 impl Member {
     /// Takes office where this node leads and has everything that was agreed on before its term.
-    pub(super) fn take_office(&mut self) {
+    pub(super) fn activate(&mut self) {
         let (Some(epoch_start), Some(high_watermark)) =
             (self.quorum.epoch_start(), self.quorum.high_watermark())
         else {
             return;
         };
-        if self.office.is_some() || self.has_failed() || high_watermark <= epoch_start {
+        if self.active.is_some() || self.has_failed() || high_watermark <= epoch_start {
             return;
         }
         let timeout_ms = self.config.cluster.session_timeout_ms;
         let image = Arc::clone(&self.image);
-        let resident = self.is_standalone().then_some(self.node_id);
-        let sessions = BrokerSessions::new(&image, timeout_ms, resident, self.clock.elapsed_ms());
-        self.office = Some(Office::with_sessions(self.quorum.epoch(), image, sessions));
+        let colocated = self.is_standalone().then_some(self.node_id);
+        let sessions = BrokerSessions::new(&image, timeout_ms, colocated, self.clock.elapsed_ms());
+        self.active = Some(ActiveTerm::with_sessions(self.quorum.epoch(), image, sessions));
         if !self.is_standalone() {
             tracing::info!(epoch = self.quorum.epoch().0, "this node is the active controller");
         }
         let features = self.bootstrap.clone();
         let begin =
-            move |context: &mut Context<'_>| Decision { records: opening(context, &features), answer: () };
-        self.decide(vec![Box::new(Pending::unasked(begin))]);
+            move |context: &mut Context<'_>| Decision { records: opening(context, &features), response: () };
+        self.decide(vec![Box::new(Pending::detached(begin))]);
     }
 
     /// Leaves office where the term is over: what was not agreed on counts for nothing here.
-    pub(super) fn leave_office(&mut self) {
+    pub(super) fn deactivate(&mut self) {
         let leads = self.quorum.role() == RoleName::Leader;
-        let is_over = |office: &mut Office| !leads || office.epoch() != self.quorum.epoch();
-        if let Some(office) = self.office.take_if(is_over) {
-            tracing::info!(epoch = office.epoch().0, "this node is no longer the active controller");
+        let is_over = |active: &mut ActiveTerm| !leads || active.epoch() != self.quorum.epoch();
+        if let Some(active) = self.active.take_if(is_over) {
+            tracing::info!(epoch = active.epoch().0, "this node is no longer the active controller");
             self.uncommitted.forget();
-            refuse(office, &Refusal::new(ErrorCode::NotController, "The controller has changed."));
+            reject(active, &Rejection::new(ErrorCode::NotController, "The controller has changed."));
         }
     }
 
     /// When the office wants to be looked at, on the clock that never jumps.
-    pub(super) fn office_deadline_ms(&self) -> i64 {
-        let deadline_ms = self.office.as_ref().and_then(Office::next_deadline_ms);
+    pub(super) fn active_deadline_ms(&self) -> i64 {
+        let deadline_ms = self.active.as_ref().and_then(ActiveTerm::next_deadline_ms);
         deadline_ms.unwrap_or(i64::MAX)
     }
 
     /// What the time asks the active controller for: silent brokers are fenced, leaders balanced.
-    pub(super) fn tick_office(&mut self) {
-        if self.office_deadline_ms() <= self.clock.elapsed_ms() {
+    pub(super) fn tick_active(&mut self) {
+        if self.active_deadline_ms() <= self.clock.elapsed_ms() {
             self.decide(vec![due()]);
         }
     }
@@ -80,10 +80,10 @@ impl Member {
     /// failed: the handle then retries elsewhere, or rejects them.
     pub(super) fn decide(&mut self, mut group: Vec<Box<dyn Job>>) {
         let elapsed_ms = self.clock.elapsed_ms();
-        let Some(office) = &mut self.office else { return };
+        let Some(active) = &mut self.active else { return };
         let now_ms = self.clock.now_ms();
-        let epoch = office.epoch();
-        let (mut builder, mut desk) = office.desk(Around {
+        let epoch = active.epoch();
+        let (mut builder, mut decision_state) = active.decision_state(Around {
             config: &self.config,
             static_config: &self.static_config,
             node_id: self.node_id,
@@ -92,7 +92,7 @@ impl Member {
             next_offset: self.quorum.log().end_offset().0,
         });
         let (log, tally) = (&mut self.quorum.log_mut().inner, &self.shared.tally);
-        let decided = decide_all(&mut group, &mut builder, &mut desk, |records, level, out| {
+        let decided = decide_all(&mut group, &mut builder, &mut decision_state, |records, level, out| {
             tally.decided(records);
             log.encode(records, level, now_ms, out)
         });
@@ -100,8 +100,8 @@ impl Member {
             Ok(appends) => appends,
             Err(error) => {
                 // Nothing was written, and what was decided is forgotten.
-                let refusal = Refusal::new(ErrorCode::InvalidRequest, error.to_string());
-                return group.into_iter().for_each(|job| job.answer(Some(&refusal)));
+                let rejection = Rejection::new(ErrorCode::InvalidRequest, error.to_string());
+                return group.into_iter().for_each(|job| job.respond(Some(&rejection)));
             }
         };
         let appended_at = self.clock.elapsed();
@@ -112,10 +112,10 @@ impl Member {
         if !appends.is_empty() {
             self.uncommitted.appended(end_offset, appended_at);
         }
-        let Some(office) = &mut self.office else { return };
+        let Some(active) = &mut self.active else { return };
         let builder = Some(builder).filter(|_| !appends.is_empty());
-        if let Some(group) = office.decided(builder, end_offset, group) {
-            group.into_iter().for_each(|job| job.answer(None));
+        if let Some(group) = active.decided(builder, end_offset, group) {
+            group.into_iter().for_each(|job| job.respond(None));
         }
     }
 

@@ -35,35 +35,35 @@ fn topics(topics: &[(&str, i32)]) -> CreateTopicsRequest {
 }
 
 /// The codes of the topics, and how long their client has to wait.
-fn outcome(answer: &CreateTopicsResponse) -> (Vec<i16>, i32) {
-    (answer.topics.iter().map(|topic| topic.error_code).collect(), answer.throttle_time_ms)
+fn outcome(response: &CreateTopicsResponse) -> (Vec<i16>, i32) {
+    (response.topics.iter().map(|topic| topic.error_code).collect(), response.throttle_time_ms)
 }
 
 const LATER: i16 = ErrorCode::ThrottlingQuotaExceeded as i16;
 
 #[test]
-fn what_began_within_the_quota_is_done_and_the_rest_refused_until_it_is_paid_for() {
+fn mutations_are_rejected_while_the_quota_is_exceeded() {
     let mut cluster = limited();
     let valid = CreateTopicsRequest { validate_only: true, ..topics(&[("v", 1_000)]) };
-    assert_eq!(outcome(&cluster.ask("anna", 7, create, &valid)), (vec![0], 0), "looking is free");
+    assert_eq!(outcome(&cluster.decide_as("anna", 7, create, &valid)), (vec![0], 0), "looking is free");
     let bad = topics(&[("..", 1_000), ("x", 0)]);
-    assert_eq!(cluster.ask("anna", 7, create, &bad).throttle_time_ms, 0, "and so is a mistake");
+    assert_eq!(cluster.decide_as("anna", 7, create, &bad).throttle_time_ms, 0, "and so is a mistake");
     let three = topics(&[("a", 10), ("b", 3), ("c", 1)]);
-    assert_eq!(outcome(&cluster.ask("anna", 7, create, &three)), (vec![0, 0, LATER], 2_000));
+    assert_eq!(outcome(&cluster.decide_as("anna", 7, create, &three)), (vec![0, 0, LATER], 2_000));
     assert!(cluster.image.topic("c").is_none());
-    assert_eq!(outcome(&cluster.ask("bert", 7, create, &topics(&[("d", 100)]))), (vec![0], 0));
+    assert_eq!(outcome(&cluster.decide_as("bert", 7, create, &topics(&[("d", 100)]))), (vec![0], 0));
     cluster.elapsed_ms += 1_999;
-    assert_eq!(outcome(&cluster.ask("anna", 7, create, &topics(&[("c", 1)]))), (vec![LATER], 1));
+    assert_eq!(outcome(&cluster.decide_as("anna", 7, create, &topics(&[("c", 1)]))), (vec![LATER], 1));
     cluster.elapsed_ms += 1;
-    assert_eq!(outcome(&cluster.ask("anna", 7, create, &topics(&[("c", 1)]))), (vec![0], 0));
+    assert_eq!(outcome(&cluster.decide_as("anna", 7, create, &topics(&[("c", 1)]))), (vec![0], 0));
 }
 
 #[test]
-fn whoever_asks_in_an_older_version_gets_it_all_and_is_held_back() {
+fn old_request_versions_succeed_and_are_throttled() {
     for (version, is_strict) in [(2, false), (5, false), (6, true), (7, true)] {
         let mut cluster = limited();
-        assert_eq!(outcome(&cluster.ask("anna", version, create, &topics(&[("a", 12)]))).0, [0]);
-        let (codes, wait_ms) = outcome(&cluster.ask("anna", version, create, &topics(&[("b", 4)])));
+        assert_eq!(outcome(&cluster.decide_as("anna", version, create, &topics(&[("a", 12)]))).0, [0]);
+        let (codes, wait_ms) = outcome(&cluster.decide_as("anna", version, create, &topics(&[("b", 4)])));
         let expected = if is_strict { (vec![LATER], 1_000) } else { (vec![0], 5_000) };
         assert_eq!((codes, wait_ms), expected, "version {version}");
     }
@@ -78,8 +78,8 @@ fn deleted_and_added_partitions_count_as_well() {
             let topic =
                 CreatePartitionsTopic { name: "t".into(), count, assignments: None, ..Default::default() };
             let request = CreatePartitionsRequest { topics: vec![topic], ..Default::default() };
-            let answer = cluster.ask("anna", version, create_partitions, &request);
-            (answer.results[0].error_code, answer.throttle_time_ms)
+            let response = cluster.decide_as("anna", version, create_partitions, &request);
+            (response.results[0].error_code, response.throttle_time_ms)
         };
         // Twelve more, and then one.
         assert_eq!(grow(14), (0, if is_strict { 0 } else { 1_000 }));
@@ -92,8 +92,8 @@ fn deleted_and_added_partitions_count_as_well() {
         }
         let mut drop = |name: &str| {
             let request = DeleteTopicsRequest { topic_names: vec![name.into()], ..Default::default() };
-            let answer = cluster.ask("anna", version, delete, &request);
-            (answer.responses[0].error_code, answer.throttle_time_ms)
+            let response = cluster.decide_as("anna", version, delete, &request);
+            (response.responses[0].error_code, response.throttle_time_ms)
         };
         assert_eq!(drop("a"), (0, if is_strict { 0 } else { 1_000 }));
         assert_eq!(drop("b"), if is_strict { (LATER, 1_000) } else { (0, 13_000) });
