@@ -1,8 +1,8 @@
 //! Frames off the wire: `size i32, payload`. Pure state; the connection does the reading.
 //!
-//! The buffer never grows by more than what came doubles it: a declared size of 100 MB with four bytes behind
+//! The buffer grows with the bytes received, not with the declared size: a declared size of 100 MB with four bytes behind
 //! it costs 1 MiB of address space that is never touched. A frame larger than [`CHUNK_BYTES`] gets a buffer
-//! of its own, so that whoever handles it may take the bytes over without copying.
+//! of its own, so that its handler can take the bytes without copying.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub const REQUEST_BYTES_MIN: usize = 8;
 /// What a peer must at least deliver while it sends a frame, once the grace period is over.
 pub const SLOWEST_BYTES_PER_SECOND: u64 = 64 << 10;
 
-/// Bytes that are no Kafka frame. The connection ends.
+/// Bytes that are not a Kafka frame. The connection is closed.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum FrameError {
     /// A size below zero.
@@ -50,44 +50,49 @@ pub enum FrameError {
 /// Collects bytes and cuts them into frames.
 #[derive(Debug)]
 pub struct FrameReader {
+    /// Complete frames that [`FrameReader::frames`] has split off the front of `buffer`, so that they can be shared.
+    complete: Bytes,
     buffer: BytesMut,
     /// The size of the frame at the front, its prefix included, once that has been checked.
     announced: Option<usize>,
     size_max: usize,
-    /// What holds instead while it is set.
+    /// Overrides `size_max` and the minimum while it is set.
     allowed: Option<RangeInclusive<usize>>,
 }
 
-/// The whole frames at the front of a buffer, without their prefixes.
+/// The complete frames at the front of a buffer, without their prefixes.
 #[derive(Debug)]
-pub struct Frames<'a> {
-    rest: &'a [u8],
+pub struct Frames {
+    rest: Bytes,
     count_max: usize,
-    size_max: usize,
 }
 
-impl<'a> Iterator for Frames<'a> {
-    type Item = &'a [u8];
+impl Iterator for Frames {
+    type Item = Bytes;
 
-    fn next(&mut self) -> Option<&'a [u8]> {
+    fn next(&mut self) -> Option<Bytes> {
         self.count_max = self.count_max.checked_sub(1)?;
-        let (size, rest) = self.rest.split_first_chunk()?;
-        let (frame, rest) = rest.split_at_checked(u32::from_be_bytes(*size) as usize)?;
-        (REQUEST_BYTES_MIN..=self.size_max).contains(&frame.len()).then(|| {
-            self.rest = rest;
-            frame
-        })
+        let size = complete_frame_size(&self.rest, usize::MAX)?;
+        self.rest.advance(SIZE_BYTES);
+        Some(self.rest.split_to(size - SIZE_BYTES))
     }
+}
+
+/// The size of the first frame with its prefix, if it is valid and complete.
+fn complete_frame_size(bytes: &[u8], size_max: usize) -> Option<usize> {
+    let (size, rest) = bytes.split_first_chunk()?;
+    let size = u32::from_be_bytes(*size) as usize;
+    (REQUEST_BYTES_MIN..=size_max.min(rest.len())).contains(&size).then_some(SIZE_BYTES + size)
 }
 
 impl FrameReader {
     /// A reader of frames up to `size_max` bytes.
     #[must_use]
     pub fn new(size_max: usize) -> Self {
-        Self { buffer: BytesMut::new(), announced: None, size_max, allowed: None }
+        Self { complete: Bytes::new(), buffer: BytesMut::new(), announced: None, size_max, allowed: None }
     }
 
-    /// What the frames that begin from now on may measure; `None` is what it was made for.
+    /// Restricts the size of the frames that follow; `None` lifts the restriction.
     pub fn allow(&mut self, sizes: Option<RangeInclusive<usize>>) {
         self.allowed = sizes;
     }
@@ -97,11 +102,15 @@ impl FrameReader {
     /// # Errors
     /// [`FrameError`], as soon as the prefix shows it.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
+        if !self.complete.is_empty() {
+            let size = SIZE_BYTES + self.read_size(&self.complete)?;
+            return Ok(Some(self.take_complete(size).slice(SIZE_BYTES..)));
+        }
         let size = match self.announced {
             Some(size) => size,
             None if self.buffer.len() < SIZE_BYTES => return Ok(None),
             None => {
-                let size = SIZE_BYTES + self.read_size()?;
+                let size = SIZE_BYTES + self.read_size(&self.buffer)?;
                 self.announced = Some(size);
                 size
             }
@@ -119,20 +128,34 @@ impl FrameReader {
         Ok(Some(frame))
     }
 
-    /// Up to `count_max` frames, which stay in the buffer. They end before one that [`FrameReader::next_frame`] would refuse
-    /// of a peer that has logged in.
-    #[must_use]
-    pub fn frames(&self, count_max: usize) -> Frames<'_> {
-        Frames { rest: &self.buffer, count_max, size_max: self.size_max }
+    /// Up to `count_max` frames, which stay in the reader. They end before a frame that [`FrameReader::next_frame`] would
+    /// reject from an authenticated peer.
+    pub fn frames(&mut self, count_max: usize) -> Frames {
+        if self.complete.is_empty() {
+            let mut end = 0;
+            while let Some(size) = complete_frame_size(&self.buffer[end..], self.size_max) {
+                end += size;
+            }
+            if end > 0 {
+                (self.complete, self.announced) = (self.buffer.split_to(end).freeze(), None);
+                self.release_room();
+            }
+        }
+        Frames { rest: self.complete.clone(), count_max }
     }
 
-    /// Takes so many of [`FrameReader::frames`] out.
+    /// Removes the first `count` of [`FrameReader::frames`].
     pub fn skip(&mut self, count: usize) {
         let size = self.frames(count).map(|frame| SIZE_BYTES + frame.len()).sum();
-        self.buffer.advance(size);
-        // The buffer of a large frame goes with it, whether or not the peer is read again soon.
-        if self.announced.take().is_some_and(|size| size > CHUNK_BYTES) {
-            self.release_room();
+        self.take_complete(size);
+    }
+
+    fn take_complete(&mut self, size: usize) -> Bytes {
+        // An empty rest would keep the memory alive.
+        if size == self.complete.len() {
+            std::mem::take(&mut self.complete)
+        } else {
+            self.complete.split_to(size)
         }
     }
 
@@ -155,7 +178,7 @@ impl FrameReader {
         }
     }
 
-    /// Gives the room back where nothing is in it: a connection that waits for its peer holds none.
+    /// Frees an empty buffer, so that an idle connection holds no memory.
     pub fn release_room(&mut self) {
         if self.buffer.is_empty() && self.announced.is_none() {
             self.buffer = BytesMut::new();
@@ -165,13 +188,14 @@ impl FrameReader {
     /// Bytes held for a large frame that is not whole: what the budgets count.
     #[must_use]
     pub fn charged_bytes(&self) -> usize {
-        if self.buffer.len() <= CHUNK_BYTES { 0 } else { self.buffer.len() }
+        let held = self.complete.len() + self.buffer.len();
+        if held <= CHUNK_BYTES { 0 } else { held }
     }
 
     /// Whether a frame has begun and is not whole.
     #[must_use]
     pub fn is_partial(&self) -> bool {
-        self.announced.is_some() || !self.buffer.is_empty()
+        self.announced.is_some() || !self.buffer.is_empty() || !self.complete.is_empty()
     }
 
     /// How long the frame in progress may take in all, given the grace period.
@@ -180,8 +204,8 @@ impl FrameReader {
         grace + Duration::from_secs(self.buffer.len() as u64 / SLOWEST_BYTES_PER_SECOND)
     }
 
-    fn read_size(&self) -> Result<usize, FrameError> {
-        let prefix = [self.buffer[0], self.buffer[1], self.buffer[2], self.buffer[3]];
+    fn read_size(&self, bytes: &[u8]) -> Result<usize, FrameError> {
+        let prefix = [bytes[0], bytes[1], bytes[2], bytes[3]];
         let announced = i32::from_be_bytes(prefix);
         let size = usize::try_from(announced).map_err(|_| FrameError::Negative(announced))?;
         let (min, max) = match &self.allowed {
@@ -263,11 +287,11 @@ mod tests {
         let wire =
             [frame(&[1; 8]), frame(&[2; 20]), frame(&[3; 9]), frame(&[4; 21]), frame(&[5; 8])].concat();
         let firsts =
-            |reader: &FrameReader, most| reader.frames(most).map(|frame| frame[0]).collect::<Vec<_>>();
+            |reader: &mut FrameReader, most| reader.frames(most).map(|frame| frame[0]).collect::<Vec<_>>();
         feed(&mut reader, &wire[..11]);
-        assert_eq!((firsts(&reader, 9), reader.next_frame()), (vec![], Ok(None)));
+        assert_eq!((firsts(&mut reader, 9), reader.next_frame()), (vec![], Ok(None)));
         feed(&mut reader, &wire[11..]);
-        assert_eq!((firsts(&reader, 9), firsts(&reader, 2)), (vec![1, 2, 3], vec![1, 2]));
+        assert_eq!((firsts(&mut reader, 9), firsts(&mut reader, 2)), (vec![1, 2, 3], vec![1, 2]));
         reader.skip(2);
         assert_eq!(reader.next_frame().unwrap().unwrap(), [3; 9][..]);
         assert_eq!(reader.next_frame(), Err(FrameError::TooLarge { size: 21, max: 20 }));

@@ -13,7 +13,6 @@ pub mod frame;
 pub mod in_flight;
 pub mod messages;
 pub mod schema;
-pub mod single_batch;
 mod text;
 pub mod uncounted;
 

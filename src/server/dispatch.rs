@@ -192,7 +192,7 @@ impl Service for Broker {
         session.stranger()
     }
 
-    fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames<'_>) -> Option<Vec<Served>> {
+    fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames) -> Option<Vec<Served>> {
         let serve = || produce::run::serve(self, session, frames);
         match &self.request_times {
             None => serve(),

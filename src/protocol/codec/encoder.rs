@@ -82,7 +82,7 @@ pub struct Encoder {
     fault: Option<EncodeFault>,
 }
 
-pub(crate) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
+fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
         value >>= 7;

@@ -12,7 +12,6 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 pub use decoder::{DecodeFault, Decoder};
-pub(crate) use encoder::put_unsigned_varint;
 pub use encoder::{EncodeFault, EncodedPiece, Encoder};
 pub use tags::{Tags, UnknownTags};
 use thiserror::Error;

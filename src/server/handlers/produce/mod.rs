@@ -26,7 +26,6 @@ use klamm_protocol::messages::produce_response::{
     BatchIndexAndErrorMessage, LeaderIdAndEpoch, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
     TopicProduceResponse,
 };
-use klamm_protocol::single_batch::TOPIC_IDS_FROM;
 use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
 use klamm_record::BatchHeader;
 use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
@@ -44,6 +43,8 @@ use crate::request::call::{Call, text};
 use crate::request::intake::{PartitionKey, Turn, Wait};
 use crate::request::session::Session;
 
+/// From this version on, Produce names topics by id.
+const TOPIC_IDS_FROM: i16 = 13;
 /// The first version whose response names the current leader.
 const HINTS_FROM: i16 = 10;
 
