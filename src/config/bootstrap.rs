@@ -16,7 +16,7 @@ const NODE_MECHANISM: &str = "SCRAM-SHA-512";
 
 /// The PEM files that klamm generates.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BootstrapCertificates {
+pub struct CertificateFiles {
     /// The certificate authority that the nodes and their clients trust.
     pub authority: PathBuf,
     /// This node's key and certificate.
@@ -24,7 +24,7 @@ pub struct BootstrapCertificates {
 }
 
 /// Client certificates are optional on client listeners and required on the controller listener.
-pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &BootstrapCertificates) {
+pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &CertificateFiles) {
     let mut add = |location: &str, kind: &str, text: &str, path: &Path| {
         if !fixed.contains_key(location) && !fixed.contains_key(text) {
             fixed.insert(location.to_owned(), path.display().to_string());
@@ -96,8 +96,8 @@ mod tests {
     use super::super::tls::ClientAuth;
     use super::*;
 
-    fn own() -> BootstrapCertificates {
-        BootstrapCertificates { authority: "/d/ca.pem".into(), node: "/d/node.pem".into() }
+    fn own() -> CertificateFiles {
+        CertificateFiles { authority: "/d/ca.pem".into(), node: "/d/node.pem".into() }
     }
 
     fn load(layers: Layers) -> BrokerConfig {

@@ -93,40 +93,14 @@ pub struct BrokerConfig {
     pub connections_max_idle_ms: i64,
     /// `request.timeout.ms`
     pub request_timeout_ms: i64,
-    /// `log.retention.check.interval.ms`
-    pub log_retention_check_interval_ms: i64,
-    /// `log.initial.task.delay.ms`
-    pub log_initial_task_delay_ms: i64,
-    /// `log.flush.scheduler.interval.ms`
-    pub log_flush_scheduler_interval_ms: i64,
-    /// `log.flush.offset.checkpoint.interval.ms`
-    pub log_flush_offset_checkpoint_interval_ms: i64,
-    /// `log.flush.start.offset.checkpoint.interval.ms`
-    pub log_flush_start_offset_checkpoint_interval_ms: i64,
-    /// `replica.high.watermark.checkpoint.interval.ms`
-    pub replica_high_watermark_checkpoint_interval_ms: i64,
     /// `producer.id.expiration.ms`
     pub producer_id_expiration_ms: i64,
-    /// `producer.id.expiration.check.interval.ms`
-    pub producer_id_expiration_check_interval_ms: i64,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`
     pub alter_log_dirs_max_bytes_per_second: i64,
-    /// `metadata.log.segment.bytes`
-    pub metadata_log_segment_bytes: u32,
-    /// `metadata.log.segment.ms`
-    pub metadata_log_segment_ms: i64,
     pub log_tasks: LogTaskIntervals,
     pub metadata_log: MetadataLogConfig,
     pub groups: GroupSettings,
     pub transactions: TransactionSettings,
-    /// `metadata.log.max.record.bytes.between.snapshots`
-    pub metadata_log_max_record_bytes_between_snapshots: u64,
-    /// `metadata.log.max.snapshot.interval.ms`; 0 is never.
-    pub metadata_log_max_snapshot_interval_ms: i64,
-    /// `metadata.max.retention.bytes`; below zero is no limit.
-    pub metadata_max_retention_bytes: i64,
-    /// `metadata.max.retention.ms`; below zero is no limit.
-    pub metadata_max_retention_ms: i64,
     pub cleaner: CleanerConfig,
     pub cluster: ClusterConfig,
     /// `None` for a standalone node.
@@ -268,31 +242,13 @@ impl BrokerConfig {
             max_connections_per_ip_overrides,
             connections_max_idle_ms: layers.integer("connections.max.idle.ms")?,
             request_timeout_ms: layers.integer("request.timeout.ms")?,
-            log_retention_check_interval_ms: layers.integer("log.retention.check.interval.ms")?,
-            log_initial_task_delay_ms: layers.integer("log.initial.task.delay.ms")?,
-            log_flush_scheduler_interval_ms: layers.integer("log.flush.scheduler.interval.ms")?,
-            log_flush_offset_checkpoint_interval_ms: layers
-                .integer("log.flush.offset.checkpoint.interval.ms")?,
-            log_flush_start_offset_checkpoint_interval_ms: layers
-                .integer("log.flush.start.offset.checkpoint.interval.ms")?,
-            replica_high_watermark_checkpoint_interval_ms: layers
-                .integer("replica.high.watermark.checkpoint.interval.ms")?,
             producer_id_expiration_ms: layers.integer("producer.id.expiration.ms")?,
-            producer_id_expiration_check_interval_ms: layers
-                .integer("producer.id.expiration.check.interval.ms")?,
             alter_log_dirs_max_bytes_per_second: layers
                 .integer("replica.alter.log.dirs.io.max.bytes.per.second")?,
-            metadata_log_segment_bytes: layers.size("metadata.log.segment.bytes")?,
-            metadata_log_segment_ms: layers.integer("metadata.log.segment.ms")?,
             log_tasks: LogTaskIntervals::resolve(&layers)?,
             metadata_log: MetadataLogConfig::resolve(&layers)?,
             groups: GroupSettings::build(&layers)?,
             transactions: TransactionSettings::build(&layers)?,
-            metadata_log_max_record_bytes_between_snapshots: layers
-                .size("metadata.log.max.record.bytes.between.snapshots")?,
-            metadata_log_max_snapshot_interval_ms: layers.integer("metadata.log.max.snapshot.interval.ms")?,
-            metadata_max_retention_bytes: layers.integer("metadata.max.retention.bytes")?,
-            metadata_max_retention_ms: layers.integer("metadata.max.retention.ms")?,
             cleaner: CleanerConfig::resolve(&layers)?,
             cluster: ClusterConfig::resolve(&layers)?,
             quorum,

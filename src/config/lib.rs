@@ -41,7 +41,7 @@ mod units;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
-pub use bootstrap::{BootstrapCertificates, NODE_USER};
+pub use bootstrap::{CertificateFiles, NODE_USER};
 pub use bounded::MemberTimeouts;
 pub use broker::BrokerConfig;
 pub use cleaner::CleanerConfig;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use super::bootstrap::{self, BootstrapCertificates};
+use super::bootstrap::{self, CertificateFiles};
 use super::broker::{BrokerConfig, default_text};
 use super::error::{ConfigError, Warning};
 use super::key::{ConfigKey, Effect, Scope};
@@ -37,7 +37,7 @@ pub struct Layers {
     /// `--cluster-id`
     pub cluster_id: Option<String>,
     /// `--tls`: the listeners use TLS, with these certificates unless others are configured.
-    pub tls: Option<BootstrapCertificates>,
+    pub tls: Option<CertificateFiles>,
     /// `--user`: the listeners require SASL authentication, and these users are super users.
     pub users: Vec<String>,
 }

@@ -16,7 +16,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
 use klamm_config::{
-    BootstrapCertificates, BrokerConfig, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
+    BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
 use klamm_security::Secret;
@@ -35,7 +35,7 @@ const CLIENTS: &str = "klamm-client";
 #[derive(Debug, Clone)]
 pub struct BootstrapCertificates {
     folder: PathBuf,
-    certificates: BootstrapCertificates,
+    certificates: CertificateFiles,
 }
 
 #[derive(Debug, Error)]
@@ -55,7 +55,7 @@ impl BootstrapCertificates {
     #[must_use]
     pub fn new(folder: &Path, log_dir: &Path) -> Self {
         let certificates =
-            BootstrapCertificates { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
+            CertificateFiles { authority: folder.join("ca.pem"), node: log_dir.join("node.pem") };
         Self { folder: folder.to_owned(), certificates }
     }
 
@@ -66,7 +66,7 @@ impl BootstrapCertificates {
     }
 
     #[must_use]
-    pub fn certificates(&self) -> &BootstrapCertificates {
+    pub fn certificates(&self) -> &CertificateFiles {
         &self.certificates
     }
 

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use std::io;
 
 use bytes::Bytes;
-use klamm_client::{ClientError, Cluster, Coordinator, Lane};
+use klamm_client::{Channel, ClientError, Cluster, Coordinator};
 use klamm_protocol::frame::{self, RequestHeader};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
@@ -209,7 +209,7 @@ impl Gateway {
     ) -> io::Result<Bytes> {
         let request = incoming.admit(|request| group(request) == GROUP)?;
         let (_, coordinator) = self.connected().await?;
-        let response = coordinator.ask(|_| request.clone(), incoming.header.api_version, error_code).await;
+        let response = coordinator.call(|_| request.clone(), incoming.header.api_version, error_code).await;
         incoming.respond::<R>(response)
     }
 }
@@ -222,8 +222,8 @@ async fn send<R: Request>(
     version: i16,
 ) -> Result<R::Response, ClientError> {
     let lane = match R::KEY {
-        ApiKey::Fetch => Lane::Fetch,
-        _ => Lane::Produce,
+        ApiKey::Fetch => Channel::Fetch,
+        _ => Channel::Produce,
     };
     let connection = match broker {
         Some(broker) => cluster.connection(broker, lane).await?,
@@ -232,7 +232,7 @@ async fn send<R: Request>(
     let options = cluster.options();
     // A silent broker must not block the shared connection for long; others can serve these requests.
     let is_instant = matches!(R::KEY, ApiKey::ApiVersions | ApiKey::Metadata | ApiKey::FindCoordinator);
-    let timeout = if is_instant { options.patience } else { options.request_timeout };
+    let timeout = if is_instant { options.liveness_timeout } else { options.request_timeout };
     Ok(connection.start(request, version, timeout)?.answer().await?)
 }
 
