@@ -7,7 +7,6 @@
 
 pub mod exporter;
 pub mod exposition;
-pub mod pages;
 mod rate_limit;
 pub mod shared;
 
