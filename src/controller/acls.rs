@@ -1,5 +1,5 @@
-//! CreateAcls and DeleteAcls, decided. An entry that is there already is made no second time, and every filter of one
-//! request looks at the entries as they were before it.
+//! CreateAcls and DeleteAcls. Creating an existing ACL is a no-op, and all filters of a request match against the ACLs
+//! as they were before it.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -19,17 +19,17 @@ use klamm_types::Uuid;
 
 use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
 
-/// As many entries as one request may make or remove: their records stand in one batch.
+/// The most ACLs that one request may create or delete, because its records form one batch.
 const ENTRIES_PER_REQUEST_MAX: usize = 10_000;
 
-/// From this level on the host of an entry may be a range of addresses.
+/// The first `metadata.version` that allows CIDR host patterns.
 const LEVEL_RANGES: i16 = 32;
 
 fn invalid(message: impl Into<String>) -> Rejection {
     Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
-/// Whether entries can be changed at all, and by whoever asks.
+/// Checks that the client is authorized, an authorizer is configured, and the request is not too large.
 fn check_request(context: &Context<'_>, entries: usize) -> Result<(), Rejection> {
     context.authorization.cluster(Operation::Alter)?;
     if context.config.authorizer.is_none() {
@@ -47,7 +47,6 @@ fn check_count(entries: usize) -> Result<(), Rejection> {
     )))
 }
 
-/// Decides on a whole CreateAcls request.
 pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> Decision<CreateAclsResponse> {
     let mut records = Vec::new();
     let refused = check_request(context, request.creations.len()).err();
@@ -67,7 +66,7 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
         AclCreationResult::default()
     });
     let results = results.collect();
-    // The index is not to be made anew for each of them.
+    // Applied together, so that the ACL index is not rebuilt for each entry.
     let refused = context.apply(&records).err();
     let mut response = CreateAclsResponse { results, ..CreateAclsResponse::default() };
     if let Some(rejection) = refused {
@@ -77,7 +76,7 @@ pub(super) fn create(context: &mut Context<'_>, request: &CreateAclsRequest) -> 
     Decision { records, response }
 }
 
-/// What Kafka's controller accepts.
+/// Validates an ACL as Kafka's controller does.
 fn check_new<'a>(context: &Context<'_>, creation: &'a AclCreation) -> Result<Acl<'a>, Rejection> {
     let unknown = |what: &str, id: i8| invalid(format!("Invalid {what} {id}"));
     let resource_type = ResourceType::from_id(creation.resource_type)
@@ -140,7 +139,6 @@ fn rejected_creation(rejection: &Rejection) -> AclCreationResult {
     AclCreationResult { error_code, error_message, ..AclCreationResult::default() }
 }
 
-/// Decides on a whole DeleteAcls request.
 pub(super) fn delete(context: &mut Context<'_>, request: &DeleteAclsRequest) -> Decision<DeleteAclsResponse> {
     let mut found: BTreeSet<Uuid> = BTreeSet::new();
     let outcome = check_request(context, request.filters.len()).and_then(|()| {

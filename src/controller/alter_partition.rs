@@ -1,8 +1,8 @@
-//! AlterPartition, decided: the leader of a partition says who is in sync with it.
+//! AlterPartition: a partition leader changes its ISR.
 //!
-//! A request counts only if it comes from the present life of the present leader and was made on the registration as
-//! it is now. Nobody gets into the ISR who is fenced, on its way down, or of another life than the leader saw it
-//! in (KIP-903): its log may not be the one that the leader sent records to.
+//! A request is accepted only from the current leader, with its current broker epoch, leader epoch and partition epoch.
+//! A replica cannot join the ISR if its broker is fenced, is in controlled shutdown, or has a different broker epoch
+//! than the leader saw (KIP-903): its log may not be the one that the leader replicated to.
 
 use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration, Topic};
 use klamm_protocol::ErrorCode;
@@ -16,10 +16,10 @@ use super::heartbeats::check_epoch;
 use super::partition_change::PartitionChange;
 
 const RECOVERING: i8 = 1;
-/// The epoch of a broker that the leader could not know.
+/// The broker epoch that a leader sends if it does not know the real one.
 const ANY_EPOCH: i64 = -1;
 
-/// Decides on a whole request; each partition is answered by itself.
+/// Each partition succeeds or fails independently.
 pub(super) fn alter_partition(
     context: &mut Context<'_>,
     request: &AlterPartitionRequest,
@@ -45,8 +45,8 @@ pub(super) fn alter_partition(
     Decision { records, response }
 }
 
-/// The registration as it is then. A reassignment that is completed by the change may end the asker's leadership:
-/// then there is a record and an error.
+/// Returns the updated registration. If the change completes a reassignment that removes the sender as leader, it
+/// yields both a record and NEW_LEADER_ELECTED.
 fn alter_one(
     context: &mut Context<'_>,
     sender: i32,
@@ -55,7 +55,7 @@ fn alter_one(
     records: &mut Vec<MetadataRecord>,
 ) -> Result<PartitionRegistration, ErrorCode> {
     let index = requested.partition_index;
-    // A request may name a partition twice: what the first time has made of it counts.
+    // A request may list a partition twice; the second entry sees the effect of the first.
     let unknown = ErrorCode::UnknownTopicOrPartition;
     let registered = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
     let in_sync = in_sync(requested);
@@ -97,7 +97,7 @@ fn check(
     requested: &PartitionData,
     in_sync: &[BrokerState],
 ) -> Result<(), ErrorCode> {
-    // Whoever knows of a later epoch has it from a later controller.
+    // A higher epoch can only have come from a newer controller.
     if requested.leader_epoch > registered.leader_epoch
         || requested.partition_epoch > registered.partition_epoch
     {

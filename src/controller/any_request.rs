@@ -1,4 +1,4 @@
-//! A request for a decision whose type is hidden, so that its way to the active controller is compiled once for all APIs.
+//! A type-erased controller request, so that the forwarding code is compiled once for all APIs.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -14,9 +14,9 @@ type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyResponse> + Send + Sync;
 pub(super) struct AnyRequest {
     pub(super) key: ApiKey,
     pub(super) message: Arc<dyn AnyMessage + Send + Sync>,
-    /// Decides it on this node.
+    /// Handles the request on this node.
     pub(super) decide: Arc<Decide>,
-    /// Reads the frame that another node has answered in this version.
+    /// Decodes another node's response frame in the given version.
     pub(super) read: fn(Bytes, i16) -> Result<AnyResponse, DecodeError>,
 }
 
@@ -38,11 +38,10 @@ impl AnyRequest {
     }
 }
 
-/// The answer to an [`AnyRequest`].
 pub(super) struct AnyResponse(Box<dyn DecisionResponse>);
 
 impl AnyResponse {
-    /// In the type that belongs to its request.
+    /// Downcasts to the response type of the original request.
     pub(super) fn into_response<A: DecisionResponse>(self) -> A {
         let response: Box<dyn Any> = self.0;
         *response.downcast().unwrap_or_else(|_| unreachable!("a request has one response type"))

@@ -1,4 +1,4 @@
-//! This node in the metadata: what it registers as, and what its return does to the partitions it holds.
+//! Supported features, registration and fencing records, and the leader elections after a standalone node restarts.
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::{BrokerEndpoint, Image, MetadataRecord, PartitionRegistration};
@@ -17,8 +17,8 @@ use klamm_types::Uuid;
 
 use super::log_dirs::{is_online, stop_leading};
 
-/// The features of Kafka 4.4: name, lowest and highest version that a node supports, and the level that a
-/// new cluster begins with. In the order in which Kafka writes them down.
+/// The features of Kafka 4.4, in the order in which Kafka writes them: name, minimum and maximum supported level, and
+/// the level of a new cluster.
 pub(super) const FEATURES: &[(&str, i16, i16, i16)] = &[
     ("metadata.version", 7, 33, 33),
     ("eligible.leader.replicas.version", 0, 1, 1),
@@ -28,10 +28,10 @@ pub(super) const FEATURES: &[(&str, i16, i16, i16)] = &[
     ("transaction.version", 0, 2, 2),
 ];
 
-/// The quorum's own feature; its level stands in the control records, not among the others.
+/// Its level is stored in the quorum's control records, not in a FeatureLevelRecord.
 pub(super) const KRAFT_FEATURE: (&str, i16, i16) = ("kraft.version", 0, 1);
 
-/// What a standalone node registers as.
+/// The registration data of a standalone node.
 #[derive(Clone, Debug)]
 pub(super) struct NodeIdentity {
     pub node_id: i32,
@@ -41,18 +41,18 @@ pub(super) struct NodeIdentity {
     pub rack: Option<String>,
     /// The ids of its online directories.
     pub log_dirs: Vec<Uuid>,
-    /// The broker epoch in `.kafka_cleanshutdown`, if every directory was left clean.
+    /// The broker epoch in `.kafka_cleanshutdown`, if all directories were shut down cleanly.
     pub clean_broker_epoch: Option<i64>,
 }
 
-/// The levels that a new cluster begins with.
+/// The feature levels of a new cluster.
 pub(super) fn feature_records() -> impl Iterator<Item = MetadataRecord> {
     FEATURES.iter().map(|&(name, _, _, feature_level)| {
         FeatureLevelRecord { name: name.into(), feature_level, ..FeatureLevelRecord::default() }.into()
     })
 }
 
-/// With eligible leader replicas, the least in-sync replicas are set for the whole cluster from the start.
+/// Eligible leader replicas (ELR) require a cluster-level `min.insync.replicas` from the start.
 pub(super) fn min_isr_record(min_insync_replicas: i32) -> MetadataRecord {
     MetadataRecord::from(ConfigRecord {
         resource_type: klamm_metadata::ConfigResourceType::Broker.id(),
@@ -63,12 +63,11 @@ pub(super) fn min_isr_record(min_insync_replicas: i32) -> MetadataRecord {
     })
 }
 
-/// The features that a node of this version supports: name, lowest and highest level.
+/// The features that this version supports: name, minimum and maximum level.
 pub fn supported() -> impl Iterator<Item = (&'static str, i16, i16)> {
     FEATURES.iter().map(|&(name, min, max, _)| (name, min, max)).chain([KRAFT_FEATURE])
 }
 
-/// The controller's own registration.
 pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
     let endpoint = &node.controller_endpoint;
     let feature = |(name, min, max): (&'static str, i16, i16)| ControllerFeature {
@@ -92,7 +91,7 @@ pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
     })
 }
 
-/// The broker's registration; its epoch is the offset that the record gets. It begins fenced.
+/// Registers the broker as fenced. `broker_epoch` is the offset that the record will have.
 pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> MetadataRecord {
     let endpoint = |endpoint: &BrokerEndpoint| BrokerEndpointRecord {
         name: endpoint.name.as_str().into(),
@@ -120,12 +119,10 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
     })
 }
 
-/// Opens the broker for clients.
 pub(super) fn unfence(broker_id: i32, broker_epoch: i64) -> MetadataRecord {
     change_fence(broker_id, broker_epoch, -1)
 }
 
-/// Closes it to them.
 pub(super) fn fence(broker_id: i32, broker_epoch: i64) -> MetadataRecord {
     change_fence(broker_id, broker_epoch, 1)
 }
@@ -139,9 +136,8 @@ fn change_fence(broker_id: i32, broker_epoch: i64, fenced: i8) -> MetadataRecord
     })
 }
 
-/// What the return of a lone broker does to the partitions it holds: those without a leader get it back, and
-/// after an unclean stop every one begins a new epoch, since records that nobody had synced may be gone. One whose
-/// directory is not there has no leader.
+/// Elects a restarted standalone broker for its leaderless partitions. After an unclean shutdown every partition gets a
+/// new leader epoch, because unflushed records may be lost. A partition whose directory is offline has no leader.
 pub(super) fn elect_after_restart(
     image: &Image,
     config: &BrokerConfig,
@@ -167,7 +163,7 @@ pub(super) fn elect_after_restart(
     records
 }
 
-/// The change that makes `broker_id` the leader, alone in sync.
+/// The change that makes `broker_id` the leader and the only ISR member.
 fn lead(partition: &PartitionRegistration, broker_id: i32) -> PartitionChangeRecord {
     let clear = |ids: &Vec<i32>| (!ids.is_empty()).then(Vec::new);
     PartitionChangeRecord {
@@ -179,7 +175,8 @@ fn lead(partition: &PartitionRegistration, broker_id: i32) -> PartitionChangeRec
     }
 }
 
-/// It is in sync, or was the last that was: whoever else holds a replica has no committed record more.
+/// Whether the broker is in the ISR or ELR, or was the last leader, so that no other replica has more committed
+/// records.
 fn may_lead(partition: &PartitionRegistration, broker_id: i32) -> bool {
     let in_sync =
         partition.isr.contains(&broker_id) || partition.eligible_leader_replicas.contains(&broker_id);

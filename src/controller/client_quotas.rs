@@ -1,5 +1,4 @@
-//! AlterClientQuotas (KIP-546), decided: limits of users, clients and addresses. The changes of one entity count together
-//! or not at all.
+//! AlterClientQuotas (KIP-546): quotas of users, client ids and IP addresses. The changes to one entity are atomic.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +18,7 @@ const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";
 const ADDRESS: &str = "ip";
 
-/// Decides on a whole request. Entities are independent: one that is refused does not stop the others.
+/// Each entity succeeds or fails independently.
 pub(super) fn alter(
     context: &mut Context<'_>,
     request: &AlterClientQuotasRequest,
@@ -55,7 +54,7 @@ fn invalid(message: impl Into<String>) -> Rejection {
     Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
-/// The entity as the image has it: sorted by type.
+/// The entity in the image's form: sorted by type.
 fn entity(entry: &EntryData) -> QuotaEntity {
     let part =
         |it: &EntityData| (it.entity_type.to_string(), it.entity_name.as_ref().map(ToString::to_string));
@@ -64,7 +63,7 @@ fn entity(entry: &EntryData) -> QuotaEntity {
     entity
 }
 
-/// Each record names its entity: a short request could make long ones.
+/// Every record repeats its entity, so a small request could produce a very large batch.
 fn check_size(request: &AlterClientQuotasRequest) -> Result<(), Rejection> {
     let size = |entry: &EntryData| {
         let names = entry.entity.iter().map(|part| part.entity_name.as_ref().map_or(0, |name| name.len()));
@@ -107,7 +106,7 @@ fn alter_one(
     Ok(records)
 }
 
-/// Users, clients, or one user's client; or addresses. Whether it is an address.
+/// Accepts a user, a client id, both, or an IP address. Returns whether it is an IP address.
 fn check_entity(entity: &QuotaEntity) -> Result<bool, Rejection> {
     let types: Vec<&str> = entity.iter().map(|(kind, _)| kind.as_str()).collect();
     for (kind, name) in entity {

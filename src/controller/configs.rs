@@ -1,5 +1,5 @@
-//! AlterConfigs and IncrementalAlterConfigs, decided: for topics, brokers, all brokers, groups and
-//! client-metrics subscriptions. A resource's changes count together or not at all.
+//! AlterConfigs and IncrementalAlterConfigs for topics, brokers, the cluster default, groups and client metrics
+//! subscriptions. The changes to one resource are atomic.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,9 @@ use klamm_security::authorization::Operation::AlterConfigs;
 use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
 
 const MIN_ISR: &str = "min.insync.replicas";
-/// Settings that are never 0: nobody could connect to change them again.
+/// Configs that must not be 0, because no client could connect to change them back.
 const CONNECTION_LIMITS: &[&str] = &["max.connections", "max.connection.creation.rate"];
-/// The sizes of Kafka's pools that may change while it runs.
+/// The thread pool sizes that Kafka allows to change at runtime.
 const THREAD_POOLS: &[&str] = &[
     "background.threads",
     "log.cleaner.threads",
@@ -32,7 +32,6 @@ const THREAD_POOLS: &[&str] = &[
 ];
 const ELR_FEATURE: &str = "eligible.leader.replicas.version";
 
-/// What becomes of one key.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Operation {
     Set,
@@ -41,7 +40,6 @@ enum Operation {
     Subtract,
 }
 
-/// One change that was asked for.
 struct Change<'a> {
     name: &'a str,
     operation: Operation,
@@ -54,11 +52,11 @@ fn invalid(message: impl Into<String>) -> Rejection {
     Rejection::new(ErrorCode::InvalidRequest, message)
 }
 
-/// One resource of either request.
+/// A resource in an AlterConfigs or IncrementalAlterConfigs request.
 trait RequestResource {
     fn resource(&self) -> ConfigResource;
     fn values(&self) -> impl Iterator<Item = Option<&Str>>;
-    /// What is asked of it, `current` being its settings so far.
+    /// The requested changes, given the resource's `current` configs.
     fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection>;
 }
 
@@ -89,7 +87,7 @@ impl RequestResource for alter_configs_request::AlterConfigsResource {
         self.configs.iter().map(|config| config.value.as_ref())
     }
 
-    /// What it does not name is removed.
+    /// Configs that the request omits are deleted.
     fn changes<'a>(&'a self, current: &'a Settings) -> Result<Vec<Change<'a>>, Rejection> {
         let named: BTreeSet<&str> = self.configs.iter().map(|config| config.name.as_str()).collect();
         let removed = current.keys().filter(|name| !named.contains(name.as_str()));
@@ -104,7 +102,7 @@ impl RequestResource for alter_configs_request::AlterConfigsResource {
     }
 }
 
-/// Decides on each resource of a request: the records, and error code and message of each.
+/// Returns the records, and an error code and message for each resource.
 fn alter_each<A: RequestResource>(
     context: &mut Context<'_>,
     requested: &[A],
@@ -119,7 +117,7 @@ fn alter_each<A: RequestResource>(
     let outcomes = requested.iter().map(|requested| {
         let resource = requested.resource();
         let current = context.image().configs(&resource);
-        // Which of them would count nobody could tell: none does.
+        // Duplicate resources are ambiguous, so all of them are rejected.
         let is_named_once = times.get(&resource) == Some(&1);
         let outcome = is_named_once
             .then_some(())
@@ -136,7 +134,6 @@ fn alter_each<A: RequestResource>(
     (records, outcomes)
 }
 
-/// Decides on a whole IncrementalAlterConfigs request.
 pub(super) fn alter_incrementally(
     context: &mut Context<'_>,
     request: &IncrementalAlterConfigsRequest,
@@ -160,7 +157,6 @@ pub(super) fn alter_incrementally(
     Decision { records, response }
 }
 
-/// Decides on a whole AlterConfigs request.
 pub(super) fn alter(
     context: &mut Context<'_>,
     request: &AlterConfigsRequest,
@@ -180,7 +176,6 @@ pub(super) fn alter(
     Decision { records, response: AlterConfigsResponse { responses, ..AlterConfigsResponse::default() } }
 }
 
-/// The settings of topics and groups are theirs; all others are the cluster's.
 fn resource(type_id: i8, name: &str) -> ConfigResource {
     ConfigResource { type_id, name: name.to_owned() }
 }
@@ -195,7 +190,7 @@ fn operation(code: i8) -> Result<Operation, Rejection> {
     }
 }
 
-/// Everything that a request changes stands in one batch.
+/// The records of a request must fit in one batch.
 fn check_size<'a>(values: impl Iterator<Item = Option<&'a Str>>) -> Result<(), Rejection> {
     let bytes: usize = values.map(|value| value.map_or(0, |value| value.len())).sum();
     if bytes <= SETTINGS_BYTES_MAX {
@@ -218,7 +213,6 @@ fn take(
     }
 }
 
-/// Decides on the changes of one resource.
 fn change(
     context: &mut Context<'_>,
     resource: &ConfigResource,
@@ -259,7 +253,7 @@ fn change(
     Ok(records)
 }
 
-/// The resource is of a known kind, and there.
+/// Checks that the resource type is known and that the resource exists.
 fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<ConfigResourceType, Rejection> {
     let kind =
         resource.kind().ok_or_else(|| invalid(format!("Unexpected resource type {}.", resource.type_id)))?;
@@ -282,7 +276,7 @@ fn check_resource(context: &Context<'_>, resource: &ConfigResource) -> Result<Co
             let id: i32 = name
                 .parse()
                 .map_err(|_| invalid(format!("Invalid broker name {name}: an id is expected.")))?;
-            // Each broker has taken what concerns it alone.
+            // Broker-specific values were validated by the broker that forwarded the request.
             let is_known = id == context.node_id || context.image().broker(id).is_some();
             if is_known { Ok(kind) } else { Err(unknown_broker(id)) }
         }
@@ -294,7 +288,7 @@ fn unknown_broker(id: i32) -> Rejection {
     Rejection::new(ErrorCode::BrokerIdNotRegistered, format!("Broker {id} is not registered."))
 }
 
-/// One change, made to the settings as they would be.
+/// Applies one change to the resulting configs.
 fn apply_change(after: &mut Settings, scope: Scope, change: &Change<'_>) -> Result<(), Rejection> {
     if change.operation == Operation::Delete {
         after.remove(change.name);
@@ -353,7 +347,7 @@ fn find_key(scope: Scope, name: &str) -> Result<&'static ConfigKey, Rejection> {
     })
 }
 
-/// Whether the settings that would result may stand, `named` being the keys that change.
+/// Validates the resulting configs; `named` holds the keys that change.
 fn check_settings(
     context: &Context<'_>,
     kind: ConfigResourceType,
@@ -423,7 +417,7 @@ fn check_broker_settings(
     let before = context.static_config.with_dynamic(&cluster, &own);
     let (cluster, own) = if is_default { (after, &*own) } else { (&*cluster, after) };
     let whole = context.static_config.with_dynamic(cluster, own);
-    // What was passed over before may come from elsewhere, and stands in the way of no other key.
+    // Values that were already ignored may have another source, and must not block changes to other keys.
     let known: Vec<_> = before.ignored_settings().collect();
     if let Some(error) = whole.ignored_settings().find(|error| !known.contains(error)) {
         return Err(invalid(error.to_string()));
@@ -440,7 +434,7 @@ fn check_broker_settings(
     named.iter().try_for_each(|name| check_thread_count(name, context.config, &whole))
 }
 
-/// Kafka's pools of threads grow to double and shrink to half at most, at a time.
+/// As in Kafka, one change can at most double or halve a thread pool.
 fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -> Result<(), Rejection> {
     if !THREAD_POOLS.contains(&name) {
         return Ok(());
@@ -462,7 +456,7 @@ fn check_thread_count(name: &str, before: &BrokerConfig, after: &BrokerConfig) -
     Ok(())
 }
 
-/// With eligible leader replicas the least in-sync replicas are one number for the whole cluster.
+/// With ELR enabled, `min.insync.replicas` must be set at the cluster level and not per broker.
 fn check_elr(
     context: &Context<'_>,
     is_default: bool,
@@ -502,7 +496,7 @@ fn records(
         .map(|(name, value)| record(name, Some(value)))
         .chain(gone.map(|name| record(name, None)))
         .collect();
-    // Who may lead was worked out with the old number.
+    // The ELR was computed with the old value.
     let min_isr_changes = before.get(MIN_ISR) != after.get(MIN_ISR);
     if min_isr_changes && context.image().feature(ELR_FEATURE) > 0 {
         let topic_name =

@@ -1,5 +1,5 @@
-//! What every decision is made of: what is asked about ([`Context`]), what is refused ([`Rejection`]), and what
-//! comes out ([`Decision`]): records that must be in the log before the answer is true.
+//! The types shared by all request handlers. A handler reads a [`Context`] and returns a [`Decision`]: a response, and
+//! the records that must be committed before it is sent. Errors are [`Rejection`]s.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -16,21 +16,19 @@ use super::envelope::Client;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
-/// A request, or one item of it, that is refused.
+/// The error for a request, or for one item of it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Rejection {
-    /// Kafka's code.
     pub code: ErrorCode,
     pub message: String,
 }
 
 impl Rejection {
-    /// `code` with a message.
     pub(super) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 
-    /// The two fields of an answer.
+    /// The `error_code` and `error_message` fields of a response.
     pub(super) fn fields(&self) -> (i16, Option<Str>) {
         (self.code.code(), Some(self.message.as_str().into()))
     }
@@ -55,16 +53,16 @@ impl From<AuthorizationError> for Rejection {
     }
 }
 
-/// What whoever asks for a decision needs.
+/// The authorization that a request requires.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RequiredAcl {
-    /// This right to the cluster: without it nothing is decided.
+    /// This operation on the cluster resource, checked before the handler runs.
     Cluster(Operation),
-    /// Rights to what the request names. The decision asks [`Context::authorization`] for each.
+    /// Permissions on the resources in the request, which the handler checks with [`Context::authorization`].
     PerResource,
 }
 
-/// `decide` for whoever asks: by their rights, with the entries as they will be, and within their quota.
+/// Wraps `decide` so that it runs with the client's quota and authorization. Uncommitted ACL changes already apply.
 pub(super) fn on_behalf_of<R: Request<Response: DecisionResponse>>(
     client: Option<Arc<Client>>,
     needs: RequiredAcl,
@@ -87,34 +85,31 @@ pub(super) fn on_behalf_of<R: Request<Response: DecisionResponse>>(
     }
 }
 
-/// What a decision may look at and build on.
+/// The state that a handler reads and updates.
 pub(super) struct Context<'a> {
-    /// The image as it will be once everything decided so far is in the log.
+    /// The metadata image, including uncommitted decisions.
     pub builder: &'a mut ImageBuilder,
     /// This broker's configuration, dynamic values included.
     pub config: &'a BrokerConfig,
-    /// The configuration it was started with.
+    /// The configuration at startup.
     pub static_config: &'a BrokerConfig,
     pub node_id: i32,
-    /// Draws an id that nobody has had.
+    /// Generates a unique id.
     pub generate_id: &'a mut dyn FnMut() -> Uuid,
-    /// Where the search for replicas begins, so that topics spread.
+    /// The starting position for replica placement, which spreads topics over the brokers.
     pub next_start: &'a mut usize,
-    /// Which brokers were heard of, and when.
     pub sessions: &'a mut BrokerSessions,
-    /// What clients have left of their quotas.
     pub mutations: &'a mut MutationQuotas,
-    /// Milliseconds of the clock that never goes back.
+    /// Monotonic time.
     pub elapsed_ms: i64,
-    /// The offset that the first record of the decision gets.
+    /// The offset of the decision's first record.
     pub next_offset: i64,
-    /// The cluster's id.
     pub cluster_id: &'a str,
-    /// What whoever asks may do; all, where it is this node.
+    /// The client's permissions; unrestricted for internal requests.
     pub authorization: Authorization,
-    /// Who asks; nobody, where it is this node.
+    /// `None` for internal requests.
     pub client: Option<Arc<Client>>,
-    /// For how long the client is over its quota.
+    /// How long the client is throttled for exceeding its mutation quota.
     pub throttle_time_ms: i32,
 }
 
@@ -123,36 +118,36 @@ impl Context<'_> {
         self.builder.image()
     }
 
-    /// Builds on these records from now on.
+    /// Applies records to the image, so that later decisions see them.
     pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), Rejection> {
         records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(Rejection::from)
     }
 }
 
-/// What was decided: all of `records`, in one piece, make `response` true.
+/// A response, and the records that must be committed atomically before it is sent.
 pub(super) struct Decision<A> {
     pub records: Vec<MetadataRecord>,
     pub response: A,
 }
 
-/// An answer that can be turned into a refusal of everything in it, for when its records cannot be written.
+/// A response that can be turned into an error if its records cannot be committed.
 pub(super) trait DecisionResponse: Any + Send {
-    /// Refuses every item that was not refused already.
+    /// Fails every item that has no error yet.
     fn reject(&mut self, rejection: &Rejection);
 
-    /// The error codes in it that may say that somebody else is the controller.
+    /// The error codes that may contain NOT_CONTROLLER.
     fn codes(&self) -> Vec<i16> {
         Vec::new()
     }
 }
 
-/// The most bytes of settings in one request: its records stand in one batch.
+/// The most bytes of configs in one request, because its records form one batch.
 pub(super) const SETTINGS_BYTES_MAX: usize = 4 << 20;
 
-/// The longest text that a record carries.
+/// The longest string that a record can hold.
 const TEXT_BYTES_MAX: usize = i16::MAX as usize;
 
-/// A value or name that a record can carry.
+/// Checks that a name or value fits in a record.
 pub(super) fn check_text(what: &str, text: &str) -> Result<(), Rejection> {
     if text.len() <= TEXT_BYTES_MAX {
         return Ok(());
@@ -161,7 +156,7 @@ pub(super) fn check_text(what: &str, text: &str) -> Result<(), Rejection> {
     Err(Rejection::new(ErrorCode::InvalidRequest, message))
 }
 
-/// The names that stand in a request more than once.
+/// The names that occur more than once.
 pub(super) fn repeated<'a>(names: impl Iterator<Item = &'a str>) -> BTreeSet<&'a str> {
     let mut seen = BTreeSet::new();
     names.filter(|name| !seen.insert(*name)).collect()

@@ -1,4 +1,4 @@
-//! ElectLeaders, decided: leadership to the preferred replicas, or, at the price of lost records, to whoever is up.
+//! ElectLeaders: preferred elections, and unclean elections, which may lose records.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use super::partition_change::{Election, NO_LEADER, PartitionChange};
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
-/// Decides on a whole request; each partition is answered by itself. Without topics it is about all, and those that
-/// need no election are left out of the answer.
+/// Each partition succeeds or fails independently. A null topic list means all partitions; those that need no election
+/// are then omitted from the response.
 pub(super) fn elect_leaders(
     context: &mut Context<'_>,
     request: &ElectLeadersRequest,
@@ -111,7 +111,7 @@ impl DecisionResponse for ElectLeadersResponse {
     }
 
     fn codes(&self) -> Vec<i16> {
-        // Version 0 has codes of partitions alone.
+        // Version 0 has only per-partition error codes.
         let results = self.replica_election_results.iter().flat_map(|topic| &topic.partition_result);
         std::iter::once(self.error_code).chain(results.map(|partition| partition.error_code)).collect()
     }

@@ -1,20 +1,21 @@
-//! What becomes of partitions when a broker leaves, comes back, or turns out to have stopped uncleanly; and
-//! leaderships that go back to the preferred replicas by themselves.
+//! Partition leader elections when a broker leaves, returns or has shut down uncleanly, and periodic preferred and
+//! unclean elections.
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
 
 use super::partition_change::{Election, NO_LEADER, PartitionChange, may_elect_uncleanly};
 
-/// How many leaderships move at a time by themselves.
+/// The most leaders that one automatic rebalance moves.
 const BALANCED_MAX: usize = 1_000;
 
-/// The broker serves no more: it is fenced, on its way down, or gone.
+/// Removes a broker that is fenced, shutting down or unregistered from all ISRs.
 pub(super) fn leave(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<MetadataRecord> {
     leave_where(image, config, broker, |_, _, partition| partition.isr.contains(&broker))
 }
 
-/// The same, of some partitions only. One that nobody can lead any more keeps nobody as its leader.
+/// Like [`leave`], for the partitions that `concerns` selects. A partition without another candidate becomes
+/// leaderless.
 pub(super) fn leave_where(
     image: &Image,
     config: &BrokerConfig,
@@ -27,13 +28,13 @@ pub(super) fn leave_where(
     })
 }
 
-/// The broker serves again: partitions without a leader may have one now.
+/// Elects leaders for leaderless partitions when a broker is unfenced.
 pub(super) fn arrive(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<MetadataRecord> {
     let concerns = |_: &Topic, _: i32, partition: &PartitionRegistration| partition.leader == NO_LEADER;
     changes(image, config, concerns, |change| change.arriving = Some(broker))
 }
 
-/// The broker stopped without closing its logs: nowhere is it in sync, and nowhere may it lead without being so.
+/// Removes a broker from all ISRs and ELRs, because its logs may have lost records.
 pub(super) fn handle_unclean_shutdown(
     image: &Image,
     config: &BrokerConfig,
@@ -48,8 +49,7 @@ pub(super) fn handle_unclean_shutdown(
     })
 }
 
-/// Leaderships back to the preferred replicas, as far as those are in sync: some of them, and whether there may be
-/// more to move.
+/// Moves leadership to preferred replicas that are in sync. Returns the records, and whether more moves remain.
 pub(super) fn balance(image: &Image, config: &BrokerConfig) -> (Vec<MetadataRecord>, bool) {
     let away = |_: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.leader != NO_LEADER
@@ -61,8 +61,8 @@ pub(super) fn balance(image: &Image, config: &BrokerConfig) -> (Vec<MetadataReco
     (records, has_more)
 }
 
-/// Leaders for partitions that have none, where the topic would rather lose records than wait: the setting may have
-/// changed since they lost it.
+/// Elects leaders for leaderless partitions that allow unclean election, which may have been enabled after the leader
+/// was lost.
 pub(super) fn elect_uncleanly(image: &Image, config: &BrokerConfig) -> Vec<MetadataRecord> {
     let concerns = |topic: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.leader == NO_LEADER && may_elect_uncleanly(image, config, topic)

@@ -1,5 +1,5 @@
-//! Envelope (58): a broker passes on what a client asks the active controller, and says who the client is. The
-//! controller decides by the client's rights. Who passes it on needs the right of a broker.
+//! Envelope (58): a broker forwards a client's request to the active controller with the client's principal. The
+//! controller authorizes the inner request as that client; the forwarding broker needs ClusterAction.
 
 use core::net::IpAddr;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use klamm_protocol::{
 };
 use klamm_security::Principal;
 
-/// The version of a principal stands before it.
+/// A serialized principal starts with its version.
 const VERSION_BYTES: usize = 2;
 
-/// Who sent a request.
+/// The sender of a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Client {
     pub origin: Origin,
@@ -27,14 +27,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// The highest version in which the controller may be asked for it. It is the client's own, so that the controller
-    /// knows what its client understands. What no client asked for in so many words has none.
+    /// The highest version in which to forward an API. For the client's own request this is its version, so that the
+    /// controller knows what the client understands. Requests that the broker makes on its behalf have no limit.
     pub(super) fn version_max(&self, key: ApiKey) -> i16 {
         if self.origin.api == key { self.version } else { i16::MAX }
     }
 }
 
-/// `request` in an envelope.
 pub(super) fn wrap_in_envelope(
     client: &Client,
     key: ApiKey,
@@ -55,17 +54,15 @@ pub(super) fn wrap_in_envelope(
     })
 }
 
-/// What was answered to the request inside.
+/// Decodes a response frame, including its header.
 pub(super) fn decode_response<R: Request>(response: Bytes, version: i16) -> Result<R::Response, DecodeError> {
     let mut decoder = Decoder::new(response);
     ResponseHeader::decode(&mut decoder, R::KEY, version)?;
     R::Response::decode(&mut decoder, version)
 }
 
-/// Whose request is in an envelope, and where it came from.
-///
-/// # Errors
-/// PRINCIPAL_DESERIALIZATION_FAILURE or INVALID_REQUEST, as Kafka answers.
+/// The principal and address of the client whose request is in the envelope. Fails with
+/// PRINCIPAL_DESERIALIZATION_FAILURE or INVALID_REQUEST, as Kafka does.
 pub fn client_of(request: &EnvelopeRequest) -> Result<(Arc<Principal>, IpAddr), ErrorCode> {
     let principal = request.request_principal.as_ref().and_then(read_principal);
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;

@@ -1,4 +1,4 @@
-//! Why a node cannot be its own quorum on a directory. Each says the file and what to do.
+//! Controller errors. Those about a directory name the file and the remedy.
 
 use std::path::PathBuf;
 
@@ -6,10 +6,10 @@ use klamm_metadata::snapshot::SnapshotWriteError;
 use klamm_storage::{AppendError, StorageError, disk_full_hint};
 use thiserror::Error;
 
-/// Why the controller did not start.
+/// Why the controller could not start, or its metadata log failed.
 #[derive(Debug, Error)]
 pub enum ControllerError {
-    /// The metadata belongs to a quorum with other members.
+    /// A standalone node found the metadata of a quorum with other voters.
     #[error(
         "{}: the quorum has the voters {voters:?}, so node {node_id} cannot run alone. Start it as a member, with \
         'klamm serve --node {node_id} --quorum ID@HOST:PORT,…' or its server.properties, beside a majority of the \
@@ -19,19 +19,19 @@ pub enum ControllerError {
         file.display()
     )]
     OtherVoters {
-        /// The file that names them.
+        /// The file that lists the voters.
         file: PathBuf,
         voters: Vec<i32>,
         node_id: i32,
     },
-    /// The voter of this id had another directory.
+    /// The voter with this node id has a different directory id.
     #[error(
         "{}: voter {node_id} has the directory id {found}, not {expected}: this directory is a copy or new; use the \
         original one",
         file.display()
     )]
     OtherDirectory {
-        /// The file that names it.
+        /// The file that lists the voter.
         file: PathBuf,
         node_id: i32,
         /// The voter's directory id.
@@ -39,7 +39,7 @@ pub enum ControllerError {
         /// This directory's id.
         expected: String,
     },
-    /// Other brokers are part of the cluster.
+    /// A standalone node found other registered brokers.
     #[error(
         "{}: the cluster has other brokers, {brokers:?}, and this node runs alone. Start it as a member, with \
         'klamm serve --node ID --quorum ID@HOST:PORT,…' or its server.properties, and give commands -b HOST:PORT. To \
@@ -47,21 +47,22 @@ pub enum ControllerError {
         file.display()
     )]
     OtherBrokers {
-        /// The metadata log's folder.
+        /// The metadata log directory.
         file: PathBuf,
         brokers: Vec<i32>,
     },
-    /// A transaction of metadata records was begun and never ended.
+    /// A standalone node found an open metadata transaction.
     #[error(
         "{}: the metadata log ends with an open transaction; start Apache Kafka on the directory once to complete \
         it, and stop it again",
         file.display()
     )]
     UnfinishedTransaction {
-        /// The metadata log's folder.
+        /// The metadata log directory.
         file: PathBuf,
     },
-    /// Records of topics are where nobody here reads them, and would be lost once Kafka has the directory back.
+    /// Topics have records in tiered storage, which klamm cannot read and Kafka would delete on reopening the
+    /// directory.
     #[error(
         "{}: {} (remote.storage.enable=true), and klamm has no tiered storage yet. It could not read these records, \
         and Apache Kafka would delete them once it has the directory back. Serve the directory with Apache Kafka, or \
@@ -71,11 +72,11 @@ pub enum ControllerError {
         tiered(topics)
     )]
     TieredTopics {
-        /// The metadata log's folder.
+        /// The metadata log directory.
         file: PathBuf,
         topics: Vec<String>,
     },
-    /// Written by rules that are newer than ours.
+    /// Written in a format that this version does not support.
     #[error("{}: {what}; use the version that wrote the file, or a newer klamm", file.display())]
     NewerFormat { file: PathBuf, what: String },
     /// The directory belongs to another cluster.
@@ -84,14 +85,14 @@ pub enum ControllerError {
         file.display()
     )]
     OtherCluster {
-        /// The file that says so.
+        /// The file that holds the cluster id.
         file: PathBuf,
         /// The id in the file.
         found: String,
         /// The id in `meta.properties`.
         expected: String,
     },
-    /// A file does not hold what it must.
+    /// A file is corrupt.
     #[error("{}: {why}; restore the file from a backup", file.display())]
     Damaged { file: PathBuf, why: String },
     #[error("{}: {source}{}", file.display(), disk_full_hint(source))]
@@ -99,21 +100,21 @@ pub enum ControllerError {
     /// The log could not be opened or written.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The log did not take a record.
+    /// The log rejected an append.
     #[error(transparent)]
     Append(#[from] AppendError),
-    /// A snapshot could not be written down.
+    /// A snapshot could not be encoded.
     #[error("cannot write a metadata snapshot: {0}")]
     Snapshot(#[from] SnapshotWriteError),
-    /// A record could not be written down.
+    /// A record could not be encoded or applied.
     #[error("cannot write a metadata record: {0}")]
     Record(String),
-    /// The system gave no thread or no random bytes.
+    /// A thread could not be started, or the metadata log failed.
     #[error("{0}")]
     System(String),
 }
 
-/// Names so many topics; a cluster may have thousands.
+/// The most topics listed in a message; a cluster may have thousands.
 const TOPICS_NAMED_MAX: usize = 10;
 
 fn tiered(topics: &[String]) -> String {

@@ -1,8 +1,8 @@
-//! UpdateFeatures, decided: the levels that the whole cluster has finalised.
+//! UpdateFeatures: the cluster's finalized feature levels.
 //!
-//! A level is taken only if every registered broker and controller supports it. `metadata.version` goes down only
-//! over levels that change no record; going down in spite of that is refused, as by Kafka. `kraft.version` is the quorum's:
-//! to ask for the level that it is at changes nothing, and it is moved by nobody here.
+//! A level is accepted only if every registered broker and controller supports it. As in Kafka, `metadata.version` can
+//! be downgraded only across levels that change no records, even if an unsafe downgrade is requested. `kraft.version`
+//! belongs to the quorum: requesting its current level is a no-op, and any other level is rejected.
 
 use klamm_metadata::record::LEVELS;
 use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
@@ -21,7 +21,7 @@ const ELIGIBLE: &str = "eligible.leader.replicas.version";
 /// The levels of `metadata.version` whose records differ from those of the level below.
 const LEVELS_WITH_OTHER_RECORDS: &[i16] = &[8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
-/// Decides on a whole request: all of it is done, or nothing. `kraft_version` is the quorum's level.
+/// The request is atomic. `kraft_version` is the quorum's current level.
 pub(super) fn update(
     context: &mut Context<'_>,
     request: &UpdateFeaturesRequest,
@@ -73,7 +73,7 @@ fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataR
         ..FeatureLevelRecord::default()
     };
     let mut records = vec![MetadataRecord::from(record)];
-    // Who is eligible is decided by one number for the whole cluster.
+    // ELR requires a cluster-level min.insync.replicas.
     if *update.feature == *ELIGIBLE && update.max_version_level > 0 {
         let default = klamm_metadata::ConfigResource::cluster_default();
         if !context.image().configs(&default).contains_key("min.insync.replicas") {
@@ -83,14 +83,14 @@ fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataR
     records
 }
 
-/// Whether anything changes by it.
+/// Validates an update and returns whether it changes the level.
 fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result<bool, Rejection> {
     let (name, level) = (update.feature.as_str(), update.max_version_level);
     let reject = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
         Err(Rejection::new(ErrorCode::InvalidUpdateVersion, message))
     };
-    // Version 0 of the request knows only whether it may go down.
+    // Version 0 has only the allow_downgrade flag.
     let kind = match update.upgrade_type {
         UPGRADE if update.allow_downgrade => SAFE_DOWNGRADE,
         kind => kind,
@@ -133,7 +133,7 @@ fn keeps_records(from: i16, to: i16) -> bool {
     LEVELS_WITH_OTHER_RECORDS.iter().all(|level| *level <= to || *level > from)
 }
 
-/// Who does not support a level, if anybody.
+/// Why a level is not supported, if some node does not support it.
 fn unsupported(image: &Image, name: &str, level: i16) -> Option<String> {
     let known = FEATURES.iter().map(|&(feature, min, max, _)| (feature, min, max)).chain([KRAFT_FEATURE]);
     let Some((_, min, max)) = known.into_iter().find(|(feature, ..)| *feature == name) else {

@@ -1,6 +1,6 @@
-//! Where a request is decided: here, where this node is the active controller, else there, over one connection to
-//! the active controller's listener. Nobody in office, or the office lost meanwhile: asked again until the time is
-//! over, and then NOT_CONTROLLER.
+//! Routes requests to the active controller: to the controller thread if this node is active, otherwise over one
+//! connection to the active controller's listener. If there is no active controller, or it changes, a request is
+//! retried until it times out with NOT_CONTROLLER.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,15 +21,13 @@ use super::thread::Command;
 use super::tokens::Requester;
 use super::{Controller, Leader};
 
-/// How long a request waits for a controller that answers: less than the 30 seconds after which clients listen no more,
-/// who would not hear why.
+/// Shorter than the clients' default request timeout of 30 seconds, so that they still receive the error.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long a controller may be silent: it may have been cut off.
+/// How long to wait for one response; the controller may be unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause before somebody is asked again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The way to the active controller.
+/// The connection to the active controller.
 pub(super) struct Channel {
     options: ConnectionOptions,
     connection: tokio::sync::Mutex<Option<(Endpoint, Connection)>>,
@@ -42,7 +40,7 @@ impl std::fmt::Debug for Channel {
 }
 
 impl Channel {
-    /// `calls` are how controllers are connected to.
+    /// `calls` holds the options for connecting to controllers.
     pub(super) fn new(node_id: i32, clock: Arc<dyn Clock>, calls: ConnectionOptions) -> Arc<Self> {
         let options = ConnectionOptions {
             client_id: format!("klamm-broker-{node_id}").into(),
@@ -53,7 +51,6 @@ impl Channel {
         Arc::new(Self { options, connection: tokio::sync::Mutex::new(None) })
     }
 
-    /// The time that it goes by.
     pub(super) fn clock(&self) -> &Arc<dyn Clock> {
         &self.options.clock
     }
@@ -72,7 +69,8 @@ impl Channel {
         Ok(connection)
     }
 
-    /// Asks the controller at `to`; for somebody else in an envelope. `read` gets the frame of the answer, and its version.
+    /// Sends a request to the controller at `to`, in an envelope if it is a client's. `read` decodes the response frame
+    /// in the negotiated version.
     async fn call<A>(
         &self,
         to: &Endpoint,
@@ -100,7 +98,7 @@ impl Channel {
     }
 }
 
-/// Why nobody has decided.
+/// The message for NOT_CONTROLLER.
 fn no_controller_message(leader: &Leader, forwards: bool) -> String {
     match leader.id {
         None => "The cluster has no active controller: its quorum has no leader. Check that a majority of the voters is running."
@@ -112,19 +110,19 @@ fn no_controller_message(leader: &Leader, forwards: bool) -> String {
 }
 
 impl Controller {
-    /// A handle that decides here or not at all: for what comes in through the controller's own listener.
+    /// A handle that never forwards, for requests that arrive on the controller listener.
     #[must_use]
     pub fn without_forwarding(&self) -> Self {
         Self { forwards: false, ..self.clone() }
     }
 
-    /// A handle for the requests of `client`: they are decided by its rights.
+    /// A handle whose requests are authorized as `client`.
     #[must_use]
     pub fn on_behalf_of(&self, client: Client) -> Self {
         Self { client: Some(Arc::new(client)), ..self.clone() }
     }
 
-    /// Has `request` decided, here or where the active controller is.
+    /// Has the active controller decide `request`, on this node or another.
     pub(super) async fn submit<R>(
         &self,
         request: R,
@@ -153,7 +151,7 @@ impl Controller {
         })
     }
 
-    /// Hands a request to the thread. One that could not be sent, or was not decided, is gone and its answer with it.
+    /// Passes a request to the controller thread. `None` if the thread has stopped or this node is not active.
     async fn decide_here(&self, request: &AnyRequest) -> Option<AnyResponse> {
         let (reply, response) = oneshot::channel();
         let decide = Arc::clone(&request.decide);
@@ -162,7 +160,7 @@ impl Controller {
         response.await.ok()
     }
 
-    /// Asks one leader of the quorum after the other, until one decides or the time is over.
+    /// Tries each successive quorum leader until one decides the request or the timeout expires.
     async fn submit_with_retries(&self, request: &AnyRequest) -> AnyResponse {
         let deadline = self.channel.options.clock.elapsed() + RETRY_TIMEOUT;
         let mut changes = self.leader();
@@ -171,7 +169,7 @@ impl Controller {
             let response = tokio::select! {
                 biased;
                 response = self.submit_once(&leader, request) => response,
-                // Whoever was asked may have been cut off: nobody waits for its answer.
+                // The previous leader may be unreachable, so do not wait for its response.
                 _ = changes.wait_for(|known| known.epoch != leader.epoch) => continue,
             };
             match response {
@@ -203,7 +201,7 @@ impl Controller {
         }
     }
 
-    /// The same for what depends on who asks, and on the time.
+    /// Submits a delegation token request, whose handler also needs the principal and the current time.
     pub(super) async fn submit_token_request<R>(
         &self,
         request: R,
@@ -222,7 +220,7 @@ impl Controller {
         self.submit(request, RequiredAcl::PerResource, decide).await
     }
 
-    /// The leader's own answer to what is not a decision; `None` where that is this node, or nobody is known.
+    /// Forwards a read-only request to the quorum leader. `None` if the leader is this node, unknown or unreachable.
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let leader = self.leader().borrow().clone();
         let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
@@ -232,7 +230,7 @@ impl Controller {
             .ok()
     }
 
-    /// Asks whoever is in office, if somebody is.
+    /// Makes one attempt with the current leader, if there is one.
     async fn submit_once(
         &self,
         leader: &Leader,

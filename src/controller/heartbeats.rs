@@ -1,8 +1,8 @@
-//! BrokerHeartbeat, decided, and what time decides: who is fenced, who serves again, who may stop.
+//! BrokerHeartbeat and the controller's timers: fencing, unfencing, controlled shutdown and periodic leader elections.
 //!
-//! A broker is opened to clients when it has applied the metadata up to its own registration. One that wants to stop
-//! hands its leaderships over first, and may go when every broker that serves has heard of that. One that is
-//! silent for `broker.session.timeout.ms`, or whose connection is lost with nobody at its port, is fenced.
+//! A broker is unfenced once it has applied the metadata up to its own registration. In a controlled shutdown it gives
+//! up its leaderships, and may stop once all active brokers have seen that. A broker is fenced if it sends no heartbeat
+//! for `broker.session.timeout.ms`, or if its connection is lost and its port refuses connections.
 
 use klamm_metadata::record::LEVEL_DIRECTORIES;
 use klamm_metadata::{BrokerRegistration, METADATA_VERSION, MetadataRecord};
@@ -16,17 +16,15 @@ use super::brokers::{fence, unfence};
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::{arrive, balance, elect_uncleanly, leave, leave_where};
 
-/// What a broker is, and what it becomes.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BrokerState {
     Fenced,
     Unfenced,
-    /// It hands its leaderships over.
+    /// Its leaderships are being moved.
     ControlledShutdown,
     ShutdownNow,
 }
 
-/// Decides on one heartbeat.
 pub(super) fn heartbeat(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
@@ -72,7 +70,7 @@ fn process_heartbeat(
     Ok((records, response))
 }
 
-/// A request in the name of a broker counts only in that broker's present life.
+/// Checks that a request carries the broker's current epoch.
 pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Result<(), Rejection> {
     let reject = |message| Err(Rejection::new(ErrorCode::StaleBrokerEpoch, message));
     match context.image().broker(broker) {
@@ -84,7 +82,7 @@ pub(super) fn check_epoch(context: &Context<'_>, broker: i32, epoch: i64) -> Res
     }
 }
 
-/// A registration's epoch is its offset.
+/// The broker epoch is the offset of the registration record.
 fn is_caught_up(context: &Context<'_>, request: &BrokerHeartbeatRequest) -> bool {
     let registered = context.image().broker(request.broker_id).map_or(i64::MAX, |broker| broker.epoch);
     request.current_metadata_offset >= registered
@@ -98,7 +96,7 @@ fn transition(
     let id = request.broker_id;
     let broker = context.image().broker(id);
     let now = broker.map_or(BrokerState::Fenced, |broker| state_of(broker));
-    // Who began to stop comes back as another life or not at all.
+    // After starting a controlled shutdown, a broker must register again to be unfenced.
     let may_serve = is_caught_up && broker.is_some_and(|broker| !broker.in_controlled_shutdown);
     let next = match now {
         BrokerState::Fenced if request.want_shut_down => BrokerState::ShutdownNow,
@@ -129,14 +127,14 @@ fn leads(context: &Context<'_>, broker: i32) -> bool {
     partitions.any(|partition| partition.leader == broker)
 }
 
-/// Whether every broker that serves knows that it leads nothing any more. After a change of controllers the
-/// offset is not known, and the broker begins anew.
+/// Whether all active brokers have applied the records that moved this broker's leaderships. A controller failover
+/// loses that offset, and the wait starts over.
 fn is_known_to_all(context: &Context<'_>, broker: i32) -> bool {
     let offset = context.sessions.shutdown_offset(broker);
     offset.is_some_and(|offset| offset <= context.sessions.lowest_active_offset(context.image()))
 }
 
-/// Takes it out of every ISR and closes it to clients.
+/// Removes the broker from all ISRs and fences it.
 pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<MetadataRecord>, Rejection> {
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
@@ -175,7 +173,7 @@ fn begin_controlled_shutdown(
     Ok(records)
 }
 
-/// Replicas in directories that have failed are in sync no more; the registration names the others.
+/// Removes replicas in failed directories from their ISRs, and those directories from the registration.
 pub(super) fn fail_directories(
     context: &mut Context<'_>,
     id: i32,
@@ -191,7 +189,7 @@ pub(super) fn fail_directories(
     let mut records = leave_where(image, context.config, id, |_, _, partition| {
         partition.isr.contains(&id) && failed.contains(&partition.directory_of(id))
     });
-    // A change that names no directory says nothing of them: with none left the broker is about to end.
+    // An empty list would mean "unchanged". A broker without directories is about to stop anyway.
     if !online.is_empty() {
         records.push(MetadataRecord::from(BrokerRegistrationChangeRecord {
             broker_id: id,
@@ -204,7 +202,7 @@ pub(super) fn fail_directories(
     Ok(records)
 }
 
-/// Notes which directories take nothing new.
+/// Records which directories are cordoned, and so take no new replicas.
 fn cordon_directories(
     context: &mut Context<'_>,
     request: &BrokerHeartbeatRequest,
@@ -228,8 +226,8 @@ fn cordon_directories(
     Ok(records)
 }
 
-/// What is due by now: silent brokers are fenced one after the other, each in sight of the next; then leaders are
-/// looked at, if their time has come.
+/// Fences brokers with expired sessions one at a time, so that each election sees the previous ones, and then runs the
+/// periodic elections if they are due.
 pub(super) fn tick(context: &mut Context<'_>) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for broker in context.sessions.expired(context.builder.image(), context.elapsed_ms) {
@@ -270,7 +268,8 @@ fn run_periodic_elections(context: &mut Context<'_>) -> Vec<MetadataRecord> {
     records
 }
 
-/// A broker's connection was reset and nobody answers at its port: it is fenced at once, not after its session.
+/// Fences a broker without waiting for its session to expire: its connection was reset and its port refuses
+/// connections.
 pub(super) fn connection_lost(context: &mut Context<'_>, broker: i32) -> Decision<()> {
     if context.sessions.is_colocated(broker) {
         return Decision { records: Vec::new(), response: () };

@@ -1,5 +1,5 @@
-//! Which topics were deleted. The image has forgotten them, but the metadata log has not, as far as it reaches back.
-//! This tells the folder that a crash has left of a deleted topic from one whose topic the metadata has lost.
+//! Finds deleted topics in the retained metadata log; the image no longer has them. This distinguishes a directory left
+//! by a crash during topic deletion from one whose topic is missing from the metadata.
 
 use std::collections::{HashMap, HashSet};
 
@@ -17,14 +17,14 @@ use super::replay::io;
 #[derive(Debug, Default)]
 pub struct RemovedTopics {
     pub ids: HashSet<Uuid>,
-    /// Of those whose creation is in the log too.
+    /// Only of topics whose creation is also in the log.
     pub names: HashSet<String>,
-    /// The log begins at offset 0: no other topic was ever deleted.
+    /// The log starts at offset 0, so no other topic was ever deleted.
     pub is_complete: bool,
 }
 
 impl FoundMetadata {
-    /// Reads the whole metadata log, also below its newest snapshot.
+    /// Reads the whole metadata log, including the part before its newest snapshot.
     pub fn removed_topics(&self, claimant: &Claimant) -> Result<RemovedTopics, ControllerError> {
         let segments = &self.replayed.segments;
         let mut removed = RemovedTopics {

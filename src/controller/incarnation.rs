@@ -1,14 +1,14 @@
-//! Who ran on a directory last. A broker's registration stands in the metadata log, and its incarnation id says
-//! whose it is: Kafka draws UUIDs of version 4, klamm of version 8 (RFC 9562: for the maker's own use).
+//! Identifies the implementation that last ran on a directory from the incarnation id of the broker registration. Kafka
+//! generates version 4 UUIDs and klamm version 8 (RFC 9562: vendor-specific).
 //!
 //! ```text
-//! byte 6 of the incarnation id   0x80  klamm, on a directory of its own
-//!                                0x81  klamm, on a directory that Kafka served before, by settings that are
-//!                                      in no directory
+//! byte 6 of the incarnation id   0x80  klamm, on a directory that it created
+//!                                0x81  klamm, on a directory adopted from Kafka, whose server.properties is not
+//!                                      stored in the directory
 //!                                0x4.  Kafka
 //! ```
-//! So a directory stays known as adopted over restarts, a Kafka in between is noticed, and nothing lies in the
-//! directory that Kafka does not know.
+//! An adopted directory is therefore recognized across restarts, and so is a Kafka run in between, without any file
+//! that Kafka does not know.
 
 use klamm_metadata::Image;
 use klamm_types::Uuid;
@@ -17,7 +17,7 @@ const MARK: usize = 6;
 const OWN: u8 = 0x80;
 const ADOPTED: u8 = 0x81;
 
-/// An incarnation id from a random one.
+/// Turns a random UUID into a marked incarnation id.
 #[must_use]
 pub fn mark(random: Uuid, is_adopted: bool) -> Uuid {
     let mut bytes = random.0;
@@ -25,7 +25,7 @@ pub fn mark(random: Uuid, is_adopted: bool) -> Uuid {
     Uuid(bytes)
 }
 
-/// Whether topics of the image were made under the settings of a broker that was not klamm.
+/// Whether the image's topics were created under the configuration of a broker other than klamm.
 pub(super) fn is_adopted(image: &Image, node_id: i32) -> bool {
     match image.broker(node_id) {
         Some(broker) => broker.incarnation_id.0[MARK] != OWN,

@@ -1,4 +1,4 @@
-//! Requests that wait for the controller thread, and how a group of them becomes batches of the metadata log.
+//! Requests queued for the controller thread, and how a group of them becomes batches of the metadata log.
 
 use klamm_config::BrokerConfig;
 use klamm_metadata::record::LEVELS;
@@ -12,22 +12,22 @@ use super::heartbeats::tick;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
-/// How many records stand in one batch, where they need not stand together.
+/// The most records in one batch; a larger decision is split.
 const BATCH_RECORDS_MAX: usize = 10_000;
 
-/// A group that is larger than this is written in several appends. With the bounds of one request it stays
-/// below the smallest segment that `metadata.log.segment.bytes` allows, 8 MiB.
+/// A larger group is written in several appends. Together with the per-request limits, this keeps an append below 8
+/// MiB, the minimum of `metadata.log.segment.bytes`.
 const APPEND_BYTES_MAX: usize = 4 << 20;
 
-/// A request that waits for its decision.
+/// A queued request.
 pub(super) trait Job: Send {
-    /// Decides, and keeps the answer.
+    /// Runs the handler and stores the response.
     fn decide(&mut self, context: &mut Context<'_>) -> Vec<MetadataRecord>;
-    /// Answers, with a refusal where the records could not be written.
+    /// Sends the response, as an error if the records could not be committed.
     fn respond(self: Box<Self>, failure: Option<&Rejection>);
 }
 
-/// A [`Job`] of one kind of request.
+/// A [`Job`] for one request type.
 pub(super) struct Pending<A, F> {
     decide: F,
     response: Option<A>,
@@ -39,7 +39,7 @@ impl<A, F> Pending<A, F> {
         Self { decide, response: None, reply }
     }
 
-    /// One that nobody waits for.
+    /// A job whose response is discarded.
     pub(super) fn detached(decide: F) -> Self {
         Self::new(decide, oneshot::channel().0)
     }
@@ -57,17 +57,17 @@ impl<A: DecisionResponse, F: Fn(&mut Context<'_>) -> Decision<A> + Send> Job for
         if let Some(rejection) = failure {
             response.reject(rejection);
         }
-        // Nobody may be waiting any more; what was decided stands.
+        // The caller may be gone; the decision remains valid.
         let _ = self.reply.send(response);
     }
 }
 
-/// What time decides; nobody waits for it.
+/// The job that runs the controller's timers.
 pub(super) fn due() -> Box<dyn Job> {
     Box::new(Pending::detached(|context: &mut Context<'_>| Decision { records: tick(context), response: () }))
 }
 
-/// What decisions are taken with, besides the image.
+/// The inputs of a decision other than the image.
 pub(super) struct DecisionState<'a> {
     pub config: &'a BrokerConfig,
     pub static_config: &'a BrokerConfig,
@@ -77,12 +77,11 @@ pub(super) struct DecisionState<'a> {
     pub sessions: &'a mut BrokerSessions,
     pub mutations: &'a mut MutationQuotas,
     pub elapsed_ms: i64,
-    /// The offset that the next record gets.
     pub next_offset: i64,
 }
 
 impl DecisionState<'_> {
-    /// What the next decision looks at, which is built on `builder`.
+    /// The context for the next decision, which updates `builder`.
     pub(super) fn context<'a>(
         &'a mut self,
         builder: &'a mut ImageBuilder,
@@ -107,8 +106,8 @@ impl DecisionState<'_> {
     }
 }
 
-/// Decides on each request of a group, on what was decided before it. Returns the appends to make: each request's
-/// records stand in one batch, unless they are too many for one.
+/// Decides a group of requests in order, each seeing the previous ones, and returns the appends. A request's records
+/// form one batch unless they exceed [`BATCH_RECORDS_MAX`].
 pub(super) fn decide_all(
     group: &mut [Box<dyn Job>],
     builder: &mut ImageBuilder,
@@ -132,7 +131,7 @@ pub(super) fn decide_all(
     Ok(appends)
 }
 
-/// The level that records are written for.
+/// The `metadata.version` to encode records for.
 pub(super) fn level_of(image: &Image) -> i16 {
     match image.feature(METADATA_VERSION) {
         0 => *LEVELS.end(),

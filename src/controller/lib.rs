@@ -5,9 +5,8 @@
 //! `producer_ids`, `brokers`, `placement`). `quorum` is the Raft state machine, and `member` is the thread that runs
 //! both on the log. A standalone node is a quorum of one: each of its starts is a new leader epoch and broker epoch.
 //!
-//! Promised: what an answer says was done is on disk and in [`Controller::image`]; a request's records count
-//! together or not at all; a directory of another quorum, cluster or newer format is refused before a byte of
-//! it is changed.
+//! Guarantees: a change is on disk and in [`Controller::image`] before it is acknowledged; a request's records are
+//! atomic; a directory of another quorum or cluster, or in a newer format, is rejected without being modified.
 
 mod acls;
 mod alter_partition;
@@ -136,13 +135,12 @@ pub use term::{Around, Term};
 use thread::{Command, ControllerThread, Shared};
 use tokio::sync::{oneshot, watch};
 
-/// How many replicas' directories are noted at once, as in Kafka.
+/// The most assignments in one AssignReplicasToDirs request, as in Kafka.
 const ASSIGNMENTS_MAX: usize = 2_250;
 
-/// What a controller is started with.
 #[derive(Clone)]
 pub struct ControllerOptions {
-    /// The directory's disk and deletions. The directory is locked by the caller.
+    /// The directory's disk and deletion queue. The caller holds the directory lock.
     pub home: LogDirContext,
     /// The log directory that holds, or will hold, `__cluster_metadata-0`.
     pub metadata_dir: PathBuf,
@@ -153,23 +151,23 @@ pub struct ControllerOptions {
     /// The cluster's id in `meta.properties`.
     pub cluster_id: String,
     pub node_id: i32,
-    /// Whether the quorum has, or may have, other voters.
+    /// False on a standalone node.
     pub has_several_voters: bool,
-    /// Time.
     pub clock: Arc<dyn Clock>,
-    /// The configuration that the broker was started with.
+    /// The broker's static configuration.
     pub config: Arc<BrokerConfig>,
-    /// What clients are told: the advertised listeners with their real hosts and ports.
+    /// The advertised listeners, with resolved hosts and ports.
     pub endpoints: Vec<BrokerEndpoint>,
-    /// What voters are told. A lone node without a controller listener has `CONTROLLER://localhost:9093`, the
-    /// one of the `server.properties` that Kafka ships: another broker can take the directory over by it.
+    /// The endpoint advertised to voters. A standalone node without a controller listener uses
+    /// `CONTROLLER://localhost:9093`, as in Kafka's sample `server.properties`, so that Kafka can take over the
+    /// directory.
     pub controller_endpoint: Option<BrokerEndpoint>,
-    /// The broker epoch in `.kafka_cleanshutdown`, where every directory was left clean.
+    /// The broker epoch in `.kafka_cleanshutdown`, if all directories were shut down cleanly.
     pub clean_broker_epoch: Option<i64>,
 }
 
 impl ControllerOptions {
-    /// Whose the metadata must be.
+    /// The identity that the metadata must match.
     #[must_use]
     pub fn claimant(&self) -> Claimant {
         Claimant {
@@ -183,32 +181,30 @@ impl ControllerOptions {
     }
 }
 
-/// The way to the controller's thread, until it is told to end.
+/// The controller thread's command channel; `None` after shutdown.
 type Commands = Arc<Mutex<Option<Sender<Command>>>>;
 
-/// A handle on the controller; clones are the same controller.
+/// A handle to the controller. Clones share the same controller.
 #[derive(Clone, Debug)]
 pub struct Controller {
     shared: Arc<Shared>,
     commands: Commands,
-    /// Behind the way to it: that is given up first.
+    /// Declared after `commands`, so that the channel is dropped before the thread is joined.
     _thread: Arc<ControllerThread>,
     node_id: i32,
     cluster_id: Arc<str>,
     config: Arc<BrokerConfig>,
     is_member: bool,
-    /// Whether it asks the active controller where that is another node.
+    /// Whether requests are forwarded if another node is the active controller.
     forwards: bool,
-    /// Whose requests it takes; `None` are this node's own.
+    /// The client that requests are authorized as; `None` for internal requests.
     client: Option<Arc<Client>>,
     channel: Arc<Channel>,
 }
 
 impl Controller {
-    /// Reads the metadata of a directory and says whether this node may have it. Writes nothing.
-    ///
-    /// # Errors
-    /// [`ControllerError`]: it is another quorum's, newer or damaged, or says what klamm does not honour yet.
+    /// Reads a directory's metadata without modifying it. Fails if it belongs to another quorum, is corrupt, or uses a
+    /// format or feature that this version does not support.
     pub fn examine(claimant: &Claimant) -> Result<FoundMetadata, ControllerError> {
         claimant.examine()
     }
@@ -218,48 +214,49 @@ impl Controller {
         Self::start_on(&Self::examine(&options.claimant())?, options, None)
     }
 
-    /// Whether this node is one of several; a lone one decides everything itself, its own registration too.
+    /// Whether this node belongs to a cluster, and so is not standalone. A standalone node is a quorum of one whose
+    /// controller registers its own broker.
     #[must_use]
     pub fn is_member(&self) -> bool {
         self.is_member
     }
 
-    /// What the cluster has agreed on so far.
+    /// The committed metadata.
     #[must_use]
     pub fn image(&self) -> Arc<Image> {
         self.shared.image.load_full()
     }
 
-    /// The quorum's protocol: 0 with configured voters, 1 with those in the log.
+    /// The `kraft.version`: 0 with static voters, 1 with voters stored in the log.
     #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.shared.kraft_version.load(Ordering::Relaxed)
     }
 
-    /// What this node has done for the metadata log.
+    /// The controller's counters for metrics.
     #[must_use]
     pub fn tally(&self) -> &ControllerMetrics {
         &self.shared.tally
     }
 
-    /// The image, and every one that follows; a slow receiver sees the newest.
+    /// Subscribes to committed images. A slow receiver sees only the newest.
     #[must_use]
     pub fn changes(&self) -> watch::Receiver<Arc<Image>> {
         self.shared.changes.subscribe()
     }
 
-    /// The newest snapshot; changes once another is on disk and what it stands for is deleted.
+    /// Subscribes to the newest snapshot, which changes once a new one is on disk and retention has been applied.
     #[must_use]
     pub fn snapshots(&self) -> watch::Receiver<Option<SnapshotId>> {
         self.shared.snapshot.subscribe()
     }
 
-    /// Looks whether a snapshot is due by now, and what need not be kept any more. Called by the clock.
+    /// Starts a snapshot if one is due and applies retention. Called periodically.
     pub fn maintain(&self) {
         self.send(Command::Maintain);
     }
 
-    /// The epoch this broker registered with: what `.kafka_cleanshutdown` is to say.
+    /// This broker's registration epoch, which is written to `.kafka_cleanshutdown`.
     #[must_use]
     pub fn broker_epoch(&self) -> i64 {
         self.image().broker(self.node_id).map_or(-1, |broker| broker.epoch)
@@ -271,27 +268,27 @@ impl Controller {
         self.image().broker_config(&self.config, self.node_id).into()
     }
 
-    /// Creates topics; each is answered by itself.
+    /// Creates topics; each succeeds or fails independently.
     pub async fn create_topics(&self, request: CreateTopicsRequest) -> CreateTopicsResponse {
         self.submit(request, RequiredAcl::PerResource, topics::create).await
     }
 
-    /// Deletes topics by name or by id; each is answered by itself.
+    /// Deletes topics by name or id; each succeeds or fails independently.
     pub async fn delete_topics(&self, request: DeleteTopicsRequest) -> DeleteTopicsResponse {
         self.submit(request, RequiredAcl::PerResource, topic_changes::delete).await
     }
 
-    /// Adds partitions; each topic is answered by itself.
+    /// Adds partitions; each topic succeeds or fails independently.
     pub async fn create_partitions(&self, request: CreatePartitionsRequest) -> CreatePartitionsResponse {
         self.submit(request, RequiredAcl::PerResource, topic_changes::create_partitions).await
     }
 
-    /// Replaces the settings of resources; each is answered by itself.
+    /// Replaces all configs of each resource.
     pub async fn alter_configs(&self, request: AlterConfigsRequest) -> AlterConfigsResponse {
         self.submit(request, RequiredAcl::PerResource, configs::alter).await
     }
 
-    /// Changes settings of resources; each is answered by itself.
+    /// Changes individual configs of each resource.
     pub async fn incremental_alter_configs(
         &self,
         request: IncrementalAlterConfigsRequest,
@@ -299,17 +296,14 @@ impl Controller {
         self.submit(request, RequiredAcl::PerResource, configs::alter_incrementally).await
     }
 
-    /// Adds access control entries; each is answered by itself.
     pub async fn create_acls(&self, request: CreateAclsRequest) -> CreateAclsResponse {
         self.submit(request, RequiredAcl::PerResource, acls::create).await
     }
 
-    /// Removes access control entries; each filter is answered by itself.
     pub async fn delete_acls(&self, request: DeleteAclsRequest) -> DeleteAclsResponse {
         self.submit(request, RequiredAcl::PerResource, acls::delete).await
     }
 
-    /// Gives users passwords, and takes them away; each user is answered by itself.
     pub async fn alter_user_scram_credentials(
         &self,
         request: AlterUserScramCredentialsRequest,
@@ -317,7 +311,6 @@ impl Controller {
         self.submit(request, RequiredAcl::PerResource, scram::alter).await
     }
 
-    /// Makes a delegation token.
     pub async fn create_delegation_token(
         &self,
         request: CreateDelegationTokenRequest,
@@ -325,7 +318,6 @@ impl Controller {
         self.submit_token_request(request, tokens::create).await
     }
 
-    /// Has a delegation token live longer.
     pub async fn renew_delegation_token(
         &self,
         request: RenewDelegationTokenRequest,
@@ -333,7 +325,7 @@ impl Controller {
         self.submit_token_request(request, tokens::renew).await
     }
 
-    /// Ends a delegation token, at once or later.
+    /// Expires a delegation token, immediately or after a period.
     pub async fn expire_delegation_token(
         &self,
         request: ExpireDelegationTokenRequest,
@@ -341,8 +333,8 @@ impl Controller {
         self.submit_token_request(request, tokens::expire).await
     }
 
-    /// Removes delegation tokens that have expired, from time to time, while this node is the active controller. Ends at
-    /// once where there are none.
+    /// Periodically removes expired delegation tokens while this node is the active controller. Returns immediately if
+    /// tokens are disabled.
     pub async fn remove_expired_tokens(self) {
         let settings = &self.config.tokens;
         while settings.secret_key.is_some() {
@@ -353,18 +345,17 @@ impl Controller {
         }
     }
 
-    /// The key that delegation tokens are signed with; `None` where there are no tokens.
+    /// The key that signs delegation tokens; `None` if tokens are disabled.
     #[must_use]
     pub fn token_key(&self) -> Option<TokenKey> {
         self.config.tokens.secret_key.as_ref().map(|key| TokenKey::new(key.reveal()))
     }
 
-    /// Changes the quotas of users, clients and addresses; each entity is answered by itself.
     pub async fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
         self.submit(request, RequiredAcl::PerResource, client_quotas::alter).await
     }
 
-    /// A block of producer ids that nobody has been given.
+    /// Allocates a block of unused producer ids.
     pub async fn allocate_producer_ids(
         &self,
         request: AllocateProducerIdsRequest,
@@ -372,13 +363,12 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), producer_ids::allocate).await
     }
 
-    /// Registers a broker: its life in the cluster begins, closed to clients.
+    /// Registers a broker, initially fenced.
     pub async fn register_broker(&self, request: BrokerRegistrationRequest) -> BrokerRegistrationResponse {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), registrations::register_broker)
             .await
     }
 
-    /// Registers a controller.
     pub async fn register_controller(
         &self,
         request: ControllerRegistrationRequest,
@@ -391,12 +381,10 @@ impl Controller {
         .await
     }
 
-    /// Forgets a broker.
     pub async fn unregister_broker(&self, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
         self.submit(request, RequiredAcl::Cluster(Operation::Alter), registrations::unregister_broker).await
     }
 
-    /// Forgets a controller.
     pub async fn unregister_controller(
         &self,
         request: UnregisterControllerRequest,
@@ -405,30 +393,29 @@ impl Controller {
             .await
     }
 
-    /// Takes note that a broker lives, and of what it wants.
+    /// Renews a broker's session and handles its requests to be fenced or to shut down.
     pub async fn heartbeat(&self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), heartbeats::heartbeat).await
     }
 
-    /// Closes a broker to clients at once: its connection was reset and nobody answers at its port.
+    /// Fences a broker immediately: its connection was reset and its port refuses connections.
     pub fn connection_lost(&self, broker: i32) {
         let (reply, _) = oneshot::channel();
         let job = move |context: &mut Context<'_>| heartbeats::connection_lost(context, broker);
         self.send(Command::Decide(Box::new(Pending::new(job, reply))));
     }
 
-    /// Changes who is in sync, as the leader says.
+    /// Changes ISRs at the request of the partition leader.
     pub async fn alter_partition(&self, request: AlterPartitionRequest) -> AlterPartitionResponse {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), alter_partition::alter_partition)
             .await
     }
 
-    /// Elects leaders.
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
         self.submit(request, RequiredAcl::Cluster(Operation::Alter), elect_leaders::elect_leaders).await
     }
 
-    /// Begins, changes or cancels moves of replicas to other brokers.
+    /// Starts, replaces or cancels partition reassignments.
     pub async fn alter_partition_reassignments(
         &self,
         request: AlterPartitionReassignmentsRequest,
@@ -436,7 +423,6 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::Alter), reassignments::alter).await
     }
 
-    /// The moves of replicas that are on their way.
     pub async fn list_partition_reassignments(
         &self,
         request: ListPartitionReassignmentsRequest,
@@ -444,7 +430,6 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::Describe), reassignments::list).await
     }
 
-    /// Changes the levels of features.
     pub async fn update_features(&self, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
         let shared = Arc::clone(&self.shared);
         let decide = move |context: &mut Context<'_>, request: &UpdateFeaturesRequest| {
@@ -453,7 +438,7 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::Alter), decide).await
     }
 
-    /// Notes which directories of a broker hold its replicas.
+    /// Records which log directory holds each replica of a broker.
     pub async fn assign_replicas_to_dirs(
         &self,
         request: AssignReplicasToDirsRequest,
@@ -461,15 +446,13 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), log_dirs::assign).await
     }
 
-    /// Notes which directories hold this broker's replicas.
-    ///
-    /// # Errors
-    /// The metadata log failed or is closed, or no controller answers.
+    /// Records which log directory holds each replica of this broker. Fails if the metadata log has failed or is
+    /// closed, or if no controller responds.
     pub async fn assign_directories(&self, replicas: Vec<ReplicaDirectory>) -> Result<(), ErrorCode> {
         if self.image().feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
             return Ok(());
         }
-        // Records of one decision stand in one batch.
+        // The records of one request must fit in one batch.
         for replicas in replicas.chunks(ASSIGNMENTS_MAX) {
             let request = log_dirs::request(self.node_id, self.broker_epoch(), replicas);
             match ErrorCode::from_wire(self.assign_replicas_to_dirs(request).await.error_code) {
@@ -480,14 +463,14 @@ impl Controller {
         Ok(())
     }
 
-    /// Notes that directories of this broker are out of use. Does not wait until it is on disk.
+    /// Reports failed log directories of this broker without waiting for the commit.
     pub fn note_failed_directories(&self, failed: BTreeSet<Uuid>) {
         let (reply, _) = oneshot::channel();
         let job = Pending::new(move |context: &mut Context<'_>| log_dirs::fail(context, &failed), reply);
         self.send(Command::Decide(Box::new(job)));
     }
 
-    /// Closes the metadata log; afterwards everything is refused.
+    /// Closes the metadata log. Later requests are rejected.
     pub async fn shutdown(&self) -> Result<(), ControllerError> {
         let Some(commands) = self.commands.lock().take() else { return Ok(()) };
         let (reply, closed) = oneshot::channel();
@@ -503,7 +486,7 @@ impl Controller {
         }
     }
 
-    /// The answer that refuses everything: decided as ever, and then not done.
+    /// Builds an error response of the right shape by running the handler on a scratch image and failing every item.
     fn reject(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyResponse {
         let mut builder = self.image().builder();
         let config = self.broker_config();

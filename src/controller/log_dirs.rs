@@ -1,5 +1,4 @@
-//! Which log directory of a broker holds which replica, and what becomes of the replicas in one that is out of
-//! use. Decided by what the broker tells: it chooses the directories.
+//! AssignReplicasToDirs and log directory failures. Brokers choose the directories; the controller records them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,16 +20,16 @@ use super::elections::leave_where;
 use super::heartbeats::{check_epoch, fail_directories};
 use super::partition_change::{Election, PartitionChange};
 
-/// As a directory: one that is gone, not known which.
+/// The id of an unknown, lost directory (Kafka's `DirectoryId.LOST`).
 const LOST: Uuid = Uuid::ONE;
 
-/// Whether a replica in `directory` can be used on a broker with these online directories. One that is not
-/// assigned yet can; a broker that names no directories does not keep track of them.
+/// Whether a replica in `directory` is usable on a broker with these online directories. Unassigned replicas are
+/// usable, and an empty list means that the broker does not track directories.
 pub(super) fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
     if directory.is_reserved() { directory != LOST } else { online.is_empty() || online.contains(&directory) }
 }
 
-/// A broker's request to note where these replicas lie.
+/// Builds a broker's AssignReplicasToDirs request.
 pub(super) fn request(
     broker_id: i32,
     broker_epoch: i64,
@@ -52,8 +51,7 @@ pub(super) fn request(
     AssignReplicasToDirsRequest { broker_id, broker_epoch, directories, ..Default::default() }
 }
 
-/// Decides on AssignReplicasToDirs: notes where replicas lie. What is noted already is passed over; a replica in a
-/// directory that has failed meanwhile is in sync no more.
+/// Records the assignments that have changed. A replica assigned to a directory that has since failed leaves the ISR.
 pub(super) fn assign(
     context: &mut Context<'_>,
     request: &AssignReplicasToDirsRequest,
@@ -136,8 +134,8 @@ fn assign_one(
     Ok(record)
 }
 
-/// Decides that directories of this broker, which shares its life with the controller, are out of use: it registers
-/// the others, and its replicas in them lead no more.
+/// Handles failed directories of the co-located broker: removes them from its registration, and its replicas in them
+/// from their ISRs.
 pub(super) fn fail(context: &mut Context<'_>, failed: &BTreeSet<Uuid>) -> Decision<Noted> {
     let failed: Vec<Uuid> = failed.iter().copied().collect();
     match fail_directories(context, context.node_id, &failed) {
@@ -146,8 +144,7 @@ pub(super) fn fail(context: &mut Context<'_>, failed: &BTreeSet<Uuid>) -> Decisi
     }
 }
 
-/// The partitions that `broker` leads and whose replica there is in none of the `online` directories lose
-/// their leader.
+/// Removes `broker` as the leader of partitions whose replica is not in an `online` directory.
 pub(super) fn stop_leading(
     image: &Image,
     config: &BrokerConfig,
@@ -170,7 +167,7 @@ impl DecisionResponse for AssignReplicasToDirsResponse {
     }
 }
 
-/// Whether it was noted.
+/// The result of reporting failed directories.
 pub(super) type Noted = Result<(), ErrorCode>;
 
 impl DecisionResponse for Noted {

@@ -1,5 +1,5 @@
-//! `__cluster_metadata-0` on disk: formatted as `kafka-storage format` formats it, appended to in whole decisions, and
-//! trimmed at its start once snapshots cover it.
+//! `__cluster_metadata-0` on disk: formatting as by `kafka-storage format`, appending decisions, and deleting segments
+//! that snapshots cover.
 //!
 //! A new directory gets the snapshot `00000000000000000000-0000000000.checkpoint`, with the features to begin with and,
 //! on a standalone node, the voters.
@@ -34,18 +34,17 @@ pub(super) struct MetadataLog {
     pub(super) log: Log,
     batch: BatchBuilder,
     pub(super) snapshots: Snapshots,
-    /// Bytes that no snapshot holds.
+    /// The bytes appended since the last snapshot.
     bytes_since_snapshot: u64,
     last_timestamp_ms: i64,
 }
 
-/// Where the metadata is and whose it is.
+/// The location and owner of the metadata log.
 pub(super) struct MetadataDir<'a> {
     pub home: &'a LogDirContext,
-    /// Whose it is, found fit to have it.
     pub claimant: &'a Claimant,
     pub config: &'a BrokerConfig,
-    /// Every directory was left clean.
+    /// All directories were shut down cleanly.
     pub is_clean: bool,
     pub now_ms: i64,
 }
@@ -55,8 +54,7 @@ impl MetadataDir<'_> {
         &*self.home.disk
     }
 
-    /// Writes what `kafka-storage format` writes: the features that the log begins with and, where the node is its
-    /// own quorum (`--standalone`), its voters.
+    /// Writes what `kafka-storage format` writes: the initial features and, as with `--standalone`, the voters.
     pub(super) fn format(&self, voters: Option<VotersRecord>) -> Result<(), ControllerError> {
         let (directory, folder) = (&self.claimant.metadata_dir, self.claimant.folder());
         let head = SnapshotHead {
@@ -71,11 +69,11 @@ impl MetadataDir<'_> {
         }
         let path = folder.join(SnapshotId::BOOTSTRAP.file_name());
         replace_file(self.disk(), &path, &snapshot.finish()?).map_err(io(&path))?;
-        // The folder's own name.
+        // Persist the new directory's entry in its parent.
         self.disk().sync_dir(directory).map_err(io(directory))
     }
 
-    /// Opens the log as it was left, and truncates a torn tail.
+    /// Opens the log and truncates a torn tail.
     pub(super) fn open(&self, replayed: &Replayed) -> Result<MetadataLog, ControllerError> {
         let folder = self.claimant.folder();
         let log = self.open_log(&folder, replayed)?;
@@ -95,8 +93,8 @@ impl MetadataDir<'_> {
         let partition = TopicPartition::new(metadata_topic()?, 0);
         let (home, options, now_ms) = (self.home, log_options(self.config), self.now_ms);
         let snapshot_end = replayed.snapshot.map(|id| id.end_offset);
-        // Replaying has checked every batch; only the indexes may be behind. Those of the segment before the last
-        // were not synced yet where the last had just begun.
+        // Replay has validated every batch, so only the indexes can be stale. After a crash that includes the previous
+        // segment's, which may not have been synced after a roll.
         let may_be_behind = if self.is_clean { 1 } else { 2 };
         let synced_to =
             replayed.segments.iter().rev().take(may_be_behind).next_back().copied().unwrap_or_default();
@@ -134,17 +132,16 @@ impl MetadataDir<'_> {
 }
 
 impl MetadataLog {
-    /// The snapshots beside it.
     pub(super) fn snapshots(&mut self) -> &mut Snapshots {
         &mut self.snapshots
     }
 
-    /// Whether what no snapshot holds asks for one, where the last began `age_ms` ago.
+    /// `age_ms` is the time since the last snapshot was started.
     pub(super) fn is_snapshot_due(&self, age_ms: i64) -> bool {
         self.snapshots.limits.is_snapshot_due(self.bytes_since_snapshot, age_ms)
     }
 
-    /// A snapshot of `image`, which is all that was agreed on, by these voters.
+    /// Prepares a snapshot of the committed `image` and these voters.
     pub(super) fn begin_snapshot(
         &mut self,
         image: Arc<Image>,
@@ -167,8 +164,8 @@ impl MetadataLog {
         }
     }
 
-    /// Deletes what neither size nor age let keep: whole segments before a snapshot, and the snapshots before
-    /// it. Crashes in between leave a log without holes that begins where a snapshot is, or before.
+    /// Deletes the segments and snapshots before a snapshot once the size or age limit is exceeded. A crash leaves a
+    /// log without gaps that starts at or before a snapshot.
     pub(super) fn apply_retention(&mut self, now_ms: i64) -> Result<(), ControllerError> {
         while let Some(id) = self.snapshots.next_log_start(self.log.size_bytes(), now_ms) {
             let folder = self.log.dir().to_owned();
@@ -176,7 +173,7 @@ impl MetadataLog {
             for base in bases.into_iter().filter(|base| *base <= id.end_offset) {
                 self.log.delete_records_before(base).map_err(|error| impossible(&error))?;
                 self.log.apply_retention(now_ms)?;
-                // One after the other, also on the disk: what is left never has a hole.
+                // Sync each deletion in order, so that a crash cannot leave a gap.
                 self.log.disk().sync_dir(&folder).map_err(io(&folder))?;
             }
             self.log.delete_records_before(id.end_offset).map_err(|error| impossible(&error))?;
@@ -197,7 +194,7 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Adds `records` to `out` as one batch: they are in the log together or not at all.
+    /// Encodes `records` into `out` as one batch, which makes them atomic.
     pub(super) fn encode(
         &mut self,
         records: &[MetadataRecord],
@@ -210,8 +207,8 @@ impl MetadataLog {
         self.batch.build_into(out).map_err(unwritable)
     }
 
-    /// Appends whole batches; they are in the page cache, not yet on disk. What was appended before is on disk
-    /// first: a power cut leaves no hole between two segments.
+    /// Appends complete batches without flushing them. Earlier appends are flushed first, so that a power failure
+    /// cannot leave a gap between two segments.
     pub(super) fn append(
         &mut self,
         epoch: LeaderEpoch,
@@ -224,13 +221,13 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// Counts what no snapshot holds.
+    /// Counts bytes toward the next snapshot.
     pub(super) fn note_appended(&mut self, bytes: u64, timestamp_ms: i64) {
         self.bytes_since_snapshot += bytes;
         self.last_timestamp_ms = self.last_timestamp_ms.max(timestamp_ms);
     }
 
-    /// A snapshot was taken over: the log begins anew at its end, and those before it go.
+    /// Registers a snapshot fetched from the leader and deletes the older ones.
     pub(super) fn note_installed(&mut self, id: SnapshotId, now_ms: i64) -> Result<(), ControllerError> {
         let folder = self.log.dir().to_owned();
         self.snapshots.take_in(&**self.log.disk(), &folder, id)?;
@@ -238,7 +235,7 @@ impl MetadataLog {
         self.forget_snapshots_before(id, now_ms)
     }
 
-    /// Leaves the log so that the next start finds it whole.
+    /// Closes the log cleanly.
     pub(super) fn close(&mut self) -> Result<(), ControllerError> {
         Ok(self.log.close_clean()?)
     }
@@ -265,12 +262,12 @@ fn unwritable(error: impl std::fmt::Display) -> ControllerError {
     ControllerError::Record(error.to_string())
 }
 
-/// An offset of a snapshot is committed, and so may be the start of the log.
+/// A snapshot's offset is committed, so it is always a valid log start offset.
 fn impossible(error: &ReadError) -> ControllerError {
     ControllerError::System(error.to_string())
 }
 
-/// Settings of the metadata log: nothing is deleted by age or size, and every commit is a flush of its own.
+/// The metadata log has no time or size retention of its own, and the quorum flushes it explicitly.
 fn log_options(config: &BrokerConfig) -> LogOptions {
     LogOptions {
         segment_bytes: u64::from(config.metadata_log.segment_bytes),

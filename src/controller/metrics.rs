@@ -1,4 +1,4 @@
-//! What a node has done for the metadata log, counted for metrics.
+//! The controller's counters for metrics.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use klamm_metadata::MetadataRecord;
 use klamm_net::outgoing::Traffic;
 use klamm_types::Offset;
 
-/// In PartitionChangeRecord: the leader is from outside the in-sync replicas.
+/// The `leader_recovery_state` of a PartitionChangeRecord after an unclean election.
 const RECOVERING: i8 = 1;
 
 #[derive(Debug, Default)]
@@ -18,26 +18,25 @@ pub struct ControllerMetrics {
     appended: AtomicU64,
     commits: AtomicU64,
     commit_micros: AtomicU64,
-    /// With the other nodes of the quorum.
+    /// The traffic with other quorum nodes.
     pub channel: Arc<Traffic>,
 }
 
 impl ControllerMetrics {
-    /// These records are decided on, and go into the log.
+    /// Counts records that are about to be appended.
     pub(super) fn decided(&self, records: &[MetadataRecord]) {
         let is_unclean = |record: &&MetadataRecord| matches!(record, MetadataRecord::PartitionChange(change) if change.leader_recovery_state == RECOVERING);
         self.appended.fetch_add(records.len() as u64, Ordering::Relaxed);
         self.unclean_elections.fetch_add(records.iter().filter(is_unclean).count() as u64, Ordering::Relaxed);
     }
 
-    /// What was appended is agreed on, so long after.
+    /// Counts a commit and its latency.
     pub(super) fn committed(&self, after: Duration) {
         self.commits.fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from(after.as_micros()).unwrap_or(u64::MAX);
         self.commit_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// Leaders that were elected although they may lack records.
     #[must_use]
     pub fn unclean_elections(&self) -> u64 {
         self.unclean_elections.load(Ordering::Relaxed)
@@ -49,7 +48,7 @@ impl ControllerMetrics {
         self.appended.load(Ordering::Relaxed)
     }
 
-    /// How many appends were agreed on, and how long that took in all.
+    /// The number of committed appends and their total latency.
     #[must_use]
     pub fn commits(&self) -> (u64, Duration) {
         let micros = Duration::from_micros(self.commit_micros.load(Ordering::Relaxed));
@@ -57,7 +56,7 @@ impl ControllerMetrics {
     }
 }
 
-/// Appends that a majority does not have yet, each with the end of the log behind it and its time.
+/// The end offset and time of each uncommitted append.
 #[derive(Debug, Default)]
 pub(super) struct Uncommitted(VecDeque<(Offset, Duration)>);
 
@@ -73,7 +72,7 @@ impl Uncommitted {
         }
     }
 
-    /// The office is over: whatever becomes of them is another one's.
+    /// Called on losing leadership: this node no longer commits these appends.
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }

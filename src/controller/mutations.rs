@@ -1,7 +1,7 @@
-//! `controller_mutation_rate` (KIP-599): how many partitions a client may create and delete a second. The active
-//! controller counts, so that the limit holds however many brokers a client asks. Its successor begins anew.
+//! `controller_mutation_rate` (KIP-599): the partitions per second that a client may create or delete. The active
+//! controller tracks usage, so the limit applies across all brokers. A failover resets the usage.
 //!
-//! Whoever only asks whether something could be created pays nothing, although Kafka charges for that too.
+//! Unlike in Kafka, `validate_only` requests are not charged.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use klamm_types::RateWindow;
 use super::decision::{Context, Rejection};
 use super::envelope::Client;
 
-/// What clients have left of their quotas.
+/// The clients' limits and token buckets.
 #[derive(Debug, Default)]
 pub(super) struct MutationQuotas {
     limits: Limits,
-    /// What the limits were made from.
+    /// The quota configs that `limits` was built from.
     settings: Arc<Settings>,
     buckets: QuotaUsage<Bucket>,
 }
 
 impl MutationQuotas {
-    /// Takes over what the cluster has agreed on. What was used until now stays used.
+    /// Updates the limits from the image, and keeps the usage.
     fn follow(&mut self, image: &Image) {
         if !Arc::ptr_eq(&self.settings, image.client_quotas()) {
             self.settings = Arc::clone(image.client_quotas());
@@ -31,8 +31,8 @@ impl MutationQuotas {
         }
     }
 
-    /// Charges a client with `partitions`: for how many milliseconds it is over its quota. A strict quota then takes
-    /// nothing, and one that was not used up yet takes everything.
+    /// Charges a client for `partitions` and returns the throttle time in milliseconds. A strict quota charges nothing
+    /// if it is already exceeded, and otherwise the full amount.
     fn charge(&mut self, client: &Client, partitions: usize, window: RateWindow, now_ms: i64) -> i64 {
         let user = &client.origin.principal.name;
         let Some(share) = self.limits.find(Quota::ControllerMutationRate, user, &client.client_id) else {
@@ -54,22 +54,21 @@ impl MutationQuotas {
     }
 }
 
-/// Whether the client understands THROTTLING_QUOTA_EXCEEDED. One that asked in an older version gets what it asked for,
-/// and is held back afterwards.
+/// Whether the client understands THROTTLING_QUOTA_EXCEEDED. Older request versions succeed and are throttled
+/// afterward.
 fn is_strict(client: &Client) -> bool {
     client.version
         >= match client.origin.api {
             ApiKey::CreateTopics => 6,
             ApiKey::DeleteTopics => 5,
             ApiKey::CreatePartitions => 3,
-            // A topic that is created because somebody asked about it: the client asks again by itself.
+            // Automatic topic creation, which clients retry.
             _ => 0,
         }
 }
 
 impl Context<'_> {
-    /// Charges whoever asks for partitions that are to be created or deleted, after everything else about them was found
-    /// to be right.
+    /// Charges the client for partitions to be created or deleted. Call it after all other validation.
     pub(super) fn charge(&mut self, partitions: usize) -> Result<(), Rejection> {
         let Some(client) = &self.client else { return Ok(()) };
         self.mutations.follow(self.builder.image());

@@ -1,5 +1,5 @@
-//! What the active controller may be asked, as one type: for whoever has a log and a network of his own around the
-//! decisions, as the simulator does. A broker asks through [`super::Controller`].
+//! The active controller's operations as one enum, for callers that provide their own log and network, such as the
+//! simulator. Brokers use [`super::Controller`].
 
 use klamm_metadata::{ImageBuilder, MetadataRecord};
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
@@ -24,11 +24,11 @@ use super::{
 
 #[derive(Clone, Debug)]
 pub enum Question {
-    /// The records that a term begins with: an open transaction ended, the features of a new log.
+    /// Starts a term: aborts an open transaction and writes the features of a new log.
     Begin,
-    /// What is due by now.
+    /// Runs the timers that are due.
     Tick,
-    /// A broker's connection was reset, and nobody answers at its port.
+    /// A broker's connection was reset and its port refuses connections.
     ConnectionLost(i32),
     /// BrokerRegistration (62).
     RegisterBroker(BrokerRegistrationRequest),
@@ -46,7 +46,7 @@ pub enum Question {
     Reassign(AlterPartitionReassignmentsRequest),
 }
 
-/// The answer, where there is something in it to go on with.
+/// The response to an operation, or `Done` if callers do not need it.
 #[derive(Clone, Debug)]
 pub enum Reply {
     Registered(BrokerRegistrationResponse),
@@ -56,18 +56,18 @@ pub enum Reply {
     Done,
 }
 
-/// What was decided: true once `records` are agreed on.
+/// A decision, which takes effect once `records` are committed.
 #[derive(Debug)]
 pub struct Decided {
-    /// They go into the log together.
+    /// To be appended atomically.
     pub records: Vec<MetadataRecord>,
-    /// The image with these records in it, in the making.
+    /// The image with these records applied.
     pub builder: ImageBuilder,
     pub reply: Reply,
 }
 
 impl<W> Term<W> {
-    /// Decides, on everything that was decided before.
+    /// Decides an operation on top of all earlier decisions.
     pub fn ask(
         &mut self,
         question: &Question,

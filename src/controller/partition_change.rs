@@ -1,10 +1,9 @@
-//! One change of one partition, decided: who leads it then, who is in sync, who may lead though it is not (KIP-966),
-//! and whether a reassignment is done by it.
+//! Computes one partition's change: its leader, ISR, eligible leader replicas (ELR, KIP-966), and the completion of a
+//! reassignment. This corresponds to Kafka's `PartitionChangeBuilder`.
 //!
-//! What always holds of the outcome: the leader is in sync, or there is none; no replica is in sync and eligible at
-//! the same time; while as many as `min.insync.replicas` are in sync nobody is eligible beside them. A leader from
-//! outside is taken only where an unclean election was asked for, or where the last known leader is back and nobody
-//! else ever can be; it is then marked as recovering.
+//! Invariants: the leader, if any, is in the ISR; the ISR and ELR are disjoint; the ELR is empty while the ISR has at
+//! least `min.insync.replicas` members. A leader outside both is chosen only in an unclean election, or if both are
+//! empty and the last known leader has returned. It is then marked as recovering.
 
 use std::collections::BTreeSet;
 
@@ -20,25 +19,24 @@ use klamm_types::Uuid;
 use super::log_dirs::is_online;
 use super::placement::{default_directory, is_active};
 
-/// As a leader: none.
 pub(super) const NO_LEADER: i32 = -1;
-/// As the leader of a change: it stays, and its epoch.
+/// In a change record: the leader and the leader epoch are unchanged.
 const SAME_LEADER: i32 = -2;
-/// Below this level (3.6-IV0) a replica that leaves the ISR takes the leader's epoch along (KAFKA-15021).
+/// Below this level (3.6-IV0), shrinking the ISR bumps the leader epoch (KAFKA-15021).
 const LEVEL_SHRINKS_KEEP_EPOCH: i16 = 12;
 
-/// Whom an election may choose.
+/// Which replicas an election may choose.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Election {
     /// The first replica, if it is in sync.
     Preferred,
-    /// Whoever is in sync; the leader stays if it can.
+    /// Any in-sync replica, preferring the current leader.
     Online,
-    /// The same, and where nobody is in sync whoever is up: committed records may be lost.
+    /// Like `Online`, but falls back to any live replica, which may lose committed records.
     Unclean,
 }
 
-/// A change in the making: what is to be true of the partition afterwards.
+/// The target state of a partition.
 pub(super) struct PartitionChange<'a> {
     partition: &'a PartitionRegistration,
     topic_id: Uuid,
@@ -47,29 +45,28 @@ pub(super) struct PartitionChange<'a> {
     is_elr_enabled: bool,
     min_isr: usize,
     pub(super) election: Election,
-    /// It may lead though the image has it fenced still.
+    /// A broker that may lead although the image still has it fenced.
     pub(super) arriving: Option<i32>,
-    /// It may not lead though the image has it up.
+    /// A broker that must not lead although the image still has it active.
     pub(super) leaving: Option<i32>,
-    /// It stopped uncleanly: its log may lack records that it had acknowledged.
+    /// A broker that shut down uncleanly, and so may have lost acknowledged records.
     pub(super) stopped_uncleanly: Option<i32>,
     pub(super) isr: Vec<i32>,
     pub(super) replicas: Vec<i32>,
     pub(super) removing: Vec<i32>,
     pub(super) adding: Vec<i32>,
     pub(super) recovery: LeaderRecoveryState,
-    /// A replica that is in another directory than was known.
+    /// A replica and its new log directory.
     pub(super) moved: Option<(i32, Uuid)>,
     eligible: Vec<i32>,
 }
 
-/// Whether replicas that may lead are kept track of.
 pub(super) fn is_elr_enabled(image: &Image) -> bool {
     image.feature("eligible.leader.replicas.version") > 0
         && image.feature(METADATA_VERSION) >= LEVEL_ELIGIBLE_REPLICAS
 }
 
-/// Whether a topic's partitions may have a leader that is not in sync rather than none.
+/// Whether `unclean.leader.election.enable` is in effect for the topic.
 pub(super) fn may_elect_uncleanly(image: &Image, config: &BrokerConfig, topic: &Topic) -> bool {
     const KEY: &str = "unclean.leader.election.enable";
     match image.configs(&ConfigResource::topic(topic.name.as_str())).get(KEY) {
@@ -78,7 +75,7 @@ pub(super) fn may_elect_uncleanly(image: &Image, config: &BrokerConfig, topic: &
     }
 }
 
-/// How many replicas of a topic must be in sync, as far as it has as many.
+/// The topic's `min.insync.replicas`, capped at its replication factor.
 fn min_isr(image: &Image, config: &BrokerConfig, topic: &Topic) -> usize {
     let own = image.configs(&ConfigResource::topic(topic.name.as_str()));
     let own = own.get("min.insync.replicas").and_then(|value| value.trim().parse().ok());
@@ -88,7 +85,7 @@ fn min_isr(image: &Image, config: &BrokerConfig, topic: &Topic) -> usize {
 }
 
 impl<'a> PartitionChange<'a> {
-    /// Nothing is to change but what follows from the brokers that are up. Elections are as the topic allows.
+    /// Starts from the current state, with the election type that the topic allows.
     pub(super) fn new(
         image: &'a Image,
         config: &BrokerConfig,
@@ -118,7 +115,7 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// The record that makes it so; `None` where it is so already.
+    /// The change record, or `None` if nothing changes.
     pub(super) fn build(mut self) -> Option<MetadataRecord> {
         let mut change = PartitionChangeRecord {
             partition_id: self.partition_id,
@@ -148,7 +145,7 @@ impl<'a> PartitionChange<'a> {
         (change != unchanged).then(|| change.into())
     }
 
-    /// A reassignment ends once every replica that is to stay is in sync.
+    /// A reassignment completes once all target replicas are in sync.
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
@@ -163,8 +160,8 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Who leaves the ISR while too few are left keeps what was committed, since nothing is committed without
-    /// `min.insync.replicas` of them.
+    /// A replica that leaves an ISR below `min.insync.replicas` still has all committed records, because the high
+    /// watermark cannot advance in that state.
     fn update_elr(&mut self) {
         if !self.is_elr_enabled {
             return;
@@ -190,7 +187,7 @@ impl<'a> PartitionChange<'a> {
         change.leader = leader;
         if is_unclean {
             change.isr = Some(vec![leader]);
-            // What it lacks is to be found out before anybody follows it.
+            // The leader must recover before other replicas can join the ISR.
             self.recovery = LeaderRecoveryState::Recovering;
         } else if self.eligible.contains(&leader) {
             self.isr = vec![leader];
@@ -221,7 +218,7 @@ impl<'a> PartitionChange<'a> {
         (self.isr.contains(&replica) || from_eligible) && self.is_up(replica)
     }
 
-    /// With nobody in sync or eligible, the last one that led has as much as anybody, once it is back.
+    /// If the ISR and ELR are empty, the last known leader is the best candidate once it returns.
     fn last_known_leader(&self) -> Option<i32> {
         let nobody = self.is_elr_enabled && self.isr.is_empty() && self.eligible.is_empty();
         match self.partition.last_known_elr[..] {
@@ -230,7 +227,7 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Its broker serves, and its directory there is not lost.
+    /// Whether the replica's broker is active and its directory is online.
     fn is_up(&self, replica: i32) -> bool {
         let gone = self.leaving == Some(replica) || self.stopped_uncleanly == Some(replica);
         let serves = self.arriving == Some(replica) || is_active(self.image, replica);
@@ -242,7 +239,7 @@ impl<'a> PartitionChange<'a> {
         !gone && serves && is_online(directory, &broker.log_dirs)
     }
 
-    /// Names the leader that stays, so that its epoch grows.
+    /// Bumps the leader epoch by naming the unchanged leader in the record.
     fn begin_epoch_if(&self, needed: bool, change: &mut PartitionChangeRecord) {
         if needed && change.leader == SAME_LEADER {
             change.leader = self.partition.leader;
@@ -257,15 +254,15 @@ impl<'a> PartitionChange<'a> {
         if self.eligible != self.partition.eligible_leader_replicas {
             change.eligible_leader_replicas = Some(self.eligible.clone());
         }
-        // Where nobody is eligible beside them, the last one in sync stays in sync.
+        // Without ELR, the last replica stays in the ISR.
         let may_change = !self.isr.is_empty() || self.is_elr_enabled;
         if !was_unclean && may_change && self.isr != self.partition.isr {
             change.isr = Some(self.isr.clone());
         }
     }
 
-    /// Who led when the last replica left the ISR is noted until somebody leads again, or it is no replica any more: as
-    /// one that is added later it begins with nothing.
+    /// Records the last leader when the ISR becomes empty. It is cleared when a leader is elected, or when that broker
+    /// stops being a replica, because it would start empty if added again.
     fn set_last_leader(&self, change: &mut PartitionChangeRecord) {
         if !self.is_elr_enabled {
             return;

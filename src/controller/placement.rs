@@ -1,12 +1,12 @@
-//! Which brokers hold a partition, where nobody says it: in stripes over the racks, and over the brokers of each
-//! rack, each broker at most once. The leader serves at that moment; brokers that are fenced are the last to be
-//! taken, and those on their way down, or with nothing but cordoned directories, are not.
+//! Automatic replica placement, striped over the racks and over the brokers of each rack. The leader is always an
+//! active broker. Fenced brokers are chosen last; brokers in controlled shutdown or with only cordoned directories are
+//! never chosen.
 //!
 //! ```text
 //!  racks A, B, C with three brokers each, three replicas
 //!  partition 0: A0 B1 C2     1: B0 C1 A2     2: C0 A1 B2     3: A1 B2 C0   ...
 //! ```
-//! So each broker leads as often as any other of its rack, and those who follow one leader differ.
+//! The brokers of a rack thus lead equally often, and the followers of each leader vary.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,11 @@ use klamm_types::Uuid;
 
 use super::decision::Rejection;
 
-/// Registered, unfenced, and not on its way down.
+/// Whether a broker is registered, unfenced and not in controlled shutdown.
 pub(super) fn is_active(image: &Image, broker: i32) -> bool {
     image.broker(broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
 }
 
-/// The brokers of one rack.
 #[derive(Default)]
 struct Rack {
     serving: Vec<i32>,
@@ -29,8 +28,8 @@ struct Rack {
 }
 
 impl Rack {
-    /// All of them in the order in which a partition takes them: `turn` says who is first, and the others change
-    /// places with every full turn.
+    /// The rack's brokers in order of preference. `turn` selects the first, and the others rotate with every full
+    /// cycle.
     fn order(&self, turn: usize) -> Vec<i32> {
         let mut order = Vec::with_capacity(self.serving.len() + self.fenced.len());
         let count = self.serving.len();
@@ -45,7 +44,7 @@ impl Rack {
     }
 }
 
-/// The racks by name; brokers without one stand in one together.
+/// The racks, sorted by name. Brokers without a rack form one rack together.
 fn racks(image: &Image) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     for broker in image.brokers().values() {
@@ -84,7 +83,7 @@ pub(super) fn place(
     Ok((first..first + partitions).map(|turn| stripe(&racks, turn, replication_factor)).collect())
 }
 
-/// Where the count of partitions begins anew; divided by any usual number of brokers.
+/// Where the placement counter wraps: a multiple of every broker count up to 16.
 const TURNS: usize = 720_720;
 
 /// The replicas of one partition: racks take turns, and so do the brokers of each.
@@ -93,11 +92,11 @@ fn stripe(racks: &[Rack], turn: usize, replication_factor: usize) -> Vec<i32> {
     let mut orders: Vec<std::vec::IntoIter<i32>> = Vec::with_capacity(count);
     for place in 0..count {
         let rack = &racks[(turn + place) % count];
-        // With every full turn other brokers follow the same leader.
+        // Each full cycle gives a leader different followers.
         let full_turns = turn / (count * rack.serving.len().max(1));
         orders.push(rack.order(turn / count + place * (1 + full_turns)).into_iter());
     }
-    // The leader serves: racks in which nobody does come after it.
+    // The leader must be active, so skip racks without an active broker.
     let leads = |place: &usize| !racks[(turn + place) % count].serving.is_empty();
     let first = (0..count).find(leads).unwrap_or(0);
     orders.rotate_left(first);
@@ -113,7 +112,7 @@ fn stripe(racks: &[Rack], turn: usize, replication_factor: usize) -> Vec<i32> {
     replicas
 }
 
-/// The directory that a new replica on a broker gets, as far as it is certain: a broker with one uses that.
+/// The directory of a new replica: the broker's only one, or unassigned.
 pub(super) fn default_directory(image: &Image, broker: i32) -> Uuid {
     match image.broker(broker).map(|broker| broker.log_dirs.as_slice()) {
         Some([only]) => *only,
@@ -121,8 +120,7 @@ pub(super) fn default_directory(image: &Image, broker: i32) -> Uuid {
     }
 }
 
-/// Checks replicas that somebody chose by hand for partition `partition`; `factor` is what the other
-/// partitions of the topic have.
+/// Validates the manual assignment of a partition. `factor` is the replication factor of the topic's other partitions.
 pub(super) fn check_manual(
     image: &Image,
     partition: i32,
@@ -147,7 +145,7 @@ pub(super) fn check_manual(
     Ok(())
 }
 
-/// Checks that replicas are registered brokers, each once, and at least one.
+/// Checks that the list is not empty and has only distinct, registered brokers.
 pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Rejection> {
     let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {

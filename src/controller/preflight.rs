@@ -1,5 +1,5 @@
-//! What a start finds in a directory, and whether this node may have it. Nothing here writes: a directory that
-//! is refused stays as it is, byte for byte.
+//! Reads a directory's metadata at startup and checks that this node can use it. Nothing here writes, so a rejected
+//! directory stays unchanged.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,77 +18,76 @@ use super::incarnation::is_adopted;
 use super::quorum_state::QuorumState;
 use super::replay::{Replayed, io, read_bootstrap, replay};
 
-/// What a log begins with, in directories that Kafka before 4.4 formatted.
+/// Holds the bootstrap records in directories formatted by Kafka before 4.4.
 const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
-/// Who leads the quorum.
 pub(super) const QUORUM_STATE_FILE: &str = "quorum-state";
 
-/// Whose the metadata must be.
+/// The node, cluster and directory that the metadata must belong to.
 #[derive(Clone, Debug)]
 pub struct Claimant {
     pub disk: Arc<dyn Disk>,
     /// The log directory that holds, or will hold, `__cluster_metadata-0`.
     pub metadata_dir: PathBuf,
-    /// Its id in `meta.properties`; zero where it has none yet.
+    /// Its id in `meta.properties`; zero if it has none yet.
     pub metadata_dir_id: Uuid,
     /// The cluster's id in `meta.properties`.
     pub cluster_id: String,
     pub node_id: i32,
-    /// Whether the quorum has, or may have, other voters and brokers.
+    /// False on a standalone node, which accepts no other voters or brokers.
     pub has_several_voters: bool,
 }
 
-/// The metadata of a directory, read and found fit.
+/// A directory's metadata, replayed and validated.
 #[derive(Debug)]
 pub struct FoundMetadata {
     pub(super) replayed: Replayed,
     pub(super) state: Option<QuorumState>,
-    /// What a log that has not begun is to begin with, where the directory was formatted with it.
+    /// The records that an empty log starts with, if the directory was formatted with any.
     pub(super) bootstrap: Option<Vec<MetadataRecord>>,
 }
 
 impl FoundMetadata {
-    /// What was agreed on before this start.
+    /// The metadata as replayed from disk.
     #[must_use]
     pub fn image(&self) -> &Image {
         &self.replayed.image
     }
 
-    /// Whether the topics were made under a server.properties of Kafka, which is in no directory: it was not
-    /// klamm that ran here last, or klamm has taken over from such a one.
+    /// Whether the topics were created under a Kafka `server.properties`, which is not stored in the directory: Kafka
+    /// ran here last, or klamm took the directory over from it.
     #[must_use]
     pub fn is_adopted(&self, node_id: i32) -> bool {
         is_adopted(&self.replayed.image, node_id)
     }
 
-    /// Behind the last record that can be read.
+    /// The offset after the last readable record.
     #[must_use]
     pub fn end_offset(&self) -> Offset {
         self.replayed.end_offset
     }
 
-    /// The files beside the log that were written when it was longer than it is now, each with the end it had then.
+    /// The producer snapshots beyond the end of the log, with their offsets. They show that the log was once longer.
     pub fn later_files(&self, claimant: &Claimant) -> impl Iterator<Item = (PathBuf, Offset)> {
         let folder = claimant.folder();
         let later = self.replayed.producer_snapshots.iter().filter(|offset| **offset > self.end_offset());
         later.map(move |offset| (folder.join(file_name(*offset, Suffix::Snapshot)), *offset))
     }
 
-    /// Nothing was ever there, or the first start was cut short: nobody was told of what its log may hold.
+    /// Whether the directory is empty or its first start was interrupted, so that nothing in its log was ever
+    /// published.
     pub(super) fn is_new(&self) -> bool {
         self.replayed.snapshot.is_none() && self.state.is_none() && self.bootstrap.is_none()
     }
 }
 
 impl Claimant {
-    /// The folder of the metadata log.
+    /// The metadata log directory.
     #[must_use]
     pub fn folder(&self) -> PathBuf {
         self.metadata_dir.join(format!("{METADATA_TOPIC}-0"))
     }
 
-    /// Reads the metadata and checks that this node can be its quorum, alone, and understands and honours all
-    /// of it.
+    /// Replays the metadata and checks that it belongs to this node and that this version supports all of it.
     pub(super) fn examine(&self) -> Result<FoundMetadata, ControllerError> {
         let folder = self.folder();
         let state_file = folder.join(QUORUM_STATE_FILE);
@@ -105,7 +104,7 @@ impl Claimant {
         }
         self.check_image(&folder, &replayed.image)?;
         if replayed.image.features().is_empty() {
-            // All of it will count.
+            // The bootstrap records will be applied, so validate them too.
             let mut begun = replayed.image.builder();
             for record in bootstrap.iter().flatten() {
                 let applied = begun.apply(record.clone());
@@ -119,8 +118,7 @@ impl Claimant {
         Ok(FoundMetadata { replayed, state, bootstrap })
     }
 
-    /// What the directory was formatted with, and the file that says so. One without a record says nothing, as one
-    /// that is not there.
+    /// The bootstrap records and the file that holds them. A file without records is treated as missing.
     fn read_bootstrap(
         &self,
         replayed: &mut Replayed,
@@ -184,7 +182,7 @@ impl Claimant {
             return Err(ControllerError::OtherBrokers { file: file(), brokers });
         }
         check_level(folder, image.feature(METADATA_VERSION))?;
-        // With several voters, whoever takes office ends it.
+        // In a cluster, the next active controller aborts it.
         if image.in_transaction() && !self.has_several_voters {
             return Err(ControllerError::UnfinishedTransaction { file: file() });
         }
@@ -197,7 +195,7 @@ impl Claimant {
 }
 
 fn check_level(file: &Path, level: i16) -> Result<(), ControllerError> {
-    // A log without features has none yet.
+    // Level 0 means that the log has no features yet.
     if level == 0 || LEVELS.contains(&level) {
         return Ok(());
     }

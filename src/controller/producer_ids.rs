@@ -1,4 +1,4 @@
-//! Producer ids, given out in blocks that are never given again (AllocateProducerIds).
+//! AllocateProducerIds: hands out producer ids in blocks that are never reused.
 
 use klamm_metadata::MetadataRecord;
 use klamm_protocol::ErrorCode;
@@ -9,10 +9,8 @@ use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::heartbeats::check_epoch;
 
-/// How many ids are in a block.
 pub(super) const BLOCK_SIZE: i32 = 1_000;
 
-/// Decides on the next block for a broker.
 pub(super) fn allocate(
     context: &mut Context<'_>,
     request: &AllocateProducerIdsRequest,

@@ -1,25 +1,23 @@
-//! `quorum-state`: who leads the quorum, in which epoch, and whom this node voted for. JSON, in two forms:
-//! data_version 0 lists static voters, data_version 1 (kraft.version 1) does not.
+//! The `quorum-state` file: the leader, the epoch and this node's vote, as JSON. data_version 0 lists the static
+//! voters; data_version 1 (kraft.version 1) does not.
 
 use klamm_types::{LeaderEpoch, Uuid};
 use serde_json::Value;
 
 use super::quorum::{ElectionState, ReplicaKey};
 
-/// The file's content.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(super) struct QuorumState {
     pub cluster_id: String,
     pub leader_id: i32,
     pub leader_epoch: i32,
-    /// Id -1 where it has not voted in the epoch.
+    /// The id is -1 if this node has not voted in the epoch.
     pub voted: ReplicaKey,
-    /// Listed where voters are static.
+    /// Present only with static voters.
     pub current_voters: Option<Vec<i32>>,
 }
 
 impl QuorumState {
-    /// Reads the file; the error says what is wrong in it.
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
         let json: Value = serde_json::from_slice(bytes).map_err(|error| format!("not JSON: {error}"))?;
         let integer = |value: &Value, name: &str| {
@@ -52,7 +50,6 @@ impl QuorumState {
         })
     }
 
-    /// What the quorum remembers of elections.
     pub(super) fn election(&self) -> ElectionState {
         ElectionState {
             epoch: LeaderEpoch(self.leader_epoch),
@@ -61,7 +58,7 @@ impl QuorumState {
         }
     }
 
-    /// The file's text, in Kafka's order.
+    /// Serializes the state with Kafka's field order.
     pub(super) fn render(&self) -> Vec<u8> {
         let (leader, epoch, voted) = (self.leader_id, self.leader_epoch, self.voted.id);
         let text = match &self.current_voters {

@@ -1,12 +1,11 @@
-//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455), decided.
+//! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
 //!
 //! ```text
-//!  asked for [4, 5] where [1, 2] are:  replicas [4, 5, 1, 2], adding [4, 5], removing [1, 2]
+//!  reassign [1, 2] to [4, 5]:          replicas [4, 5, 1, 2], adding [4, 5], removing [1, 2]
 //!  4 and 5 are in sync:                replicas [4, 5]          (AlterPartition, in partition_change)
-//!  cancelled instead:                  replicas [1, 2]
+//!  canceled instead:                   replicas [1, 2]
 //! ```
-//! A reassignment that is asked for while another is on its way takes its place: what the earlier one was adding and
-//! the later one does not want is removed again.
+//! A new reassignment replaces one in progress. Replicas that the old one was adding and the new one omits are removed.
 
 use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
 use klamm_protocol::messages::alter_partition_reassignments_request::{
@@ -25,7 +24,7 @@ use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::partition_change::{Election, PartitionChange, is_elr_enabled, may_elect_uncleanly};
 use super::placement::check_replicas;
 
-/// Decides on a whole request; each partition is answered by itself.
+/// Each partition succeeds or fails independently.
 pub(super) fn alter(
     context: &mut Context<'_>,
     request: &AlterPartitionReassignmentsRequest,
@@ -104,7 +103,7 @@ fn check_factor(
     Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
 }
 
-/// The target first, so that its first replica is the preferred leader from now on.
+/// The target replicas come first, so that the first of them becomes the preferred leader.
 fn set_target(partition: &PartitionRegistration, target: &[i32], change: &mut PartitionChange<'_>) {
     let without = |from: &[i32], others: &[i32]| {
         let mut left: Vec<i32> = from.iter().copied().filter(|it| !others.contains(it)).collect();
@@ -136,7 +135,7 @@ fn cancel(
     change.replicas = original_replicas(partition);
     change.isr.retain(|replica| !partition.adding_replicas.contains(replica));
     (change.adding, change.removing) = (Vec::new(), Vec::new());
-    // Who has all that was committed, as far as anybody is known to.
+    // The replicas that are known to have all committed records.
     let holders = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
     let holders = holders.into_iter().find(|ids| !ids.is_empty());
     if holders.is_some_and(|holders| !holders.iter().any(|it| change.replicas.contains(it))) {
@@ -149,7 +148,7 @@ fn cancel(
             );
             return Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
         }
-        // An election takes whoever is up. Where eligible replicas are not kept track of, somebody is always in sync.
+        // The election picks any live replica. Without ELR the ISR must not be empty.
         if !is_elr_enabled(context.image()) {
             change.isr.extend(first);
         }
@@ -157,7 +156,7 @@ fn cancel(
     Ok(())
 }
 
-/// What is on its way, of all topics or of those that are asked about. Decides nothing.
+/// Lists the reassignments in progress, for all topics or the requested ones. Writes no records.
 pub(super) fn list(
     context: &mut Context<'_>,
     request: &ListPartitionReassignmentsRequest,

@@ -1,9 +1,8 @@
-//! BrokerRegistration, ControllerRegistration, UnregisterBroker and UnregisterController, decided.
+//! BrokerRegistration, ControllerRegistration, UnregisterBroker and UnregisterController.
 //!
-//! A registration begins a broker's life in the cluster: its epoch is the offset of the record, and it is closed to
-//! clients at first. While the life before it may still go on, another one of the same id is refused. What
-//! the new one cannot show to have closed cleanly, by the epoch in its `.kafka_cleanshutdown`, it is taken out
-//! of every ISR and every list of eligible leaders for.
+//! A new broker incarnation starts fenced, and its epoch is the offset of its registration record. It is rejected while
+//! the previous incarnation may still be alive. Unless the epoch from its `.kafka_cleanshutdown` proves a clean
+//! shutdown, it is removed from every ISR and ELR.
 
 use std::collections::BTreeSet;
 
@@ -30,15 +29,14 @@ use klamm_protocol::messages::unregister_controller_response::UnregisterControll
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::{handle_unclean_shutdown, leave, leave_where};
 
-/// The security protocols that a listener may speak: PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL.
+/// PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL.
 const SECURITY_PROTOCOLS: std::ops::RangeInclusive<i16> = 0..=3;
 
 /// The most listeners, features or directories of one broker.
 const ITEMS_MAX: usize = 1_000;
-/// The longest name, host or path of a socket.
+/// The longest name, host or socket path.
 const NAME_BYTES_MAX: usize = 4_096;
 
-/// Decides on the registration of a broker.
 pub(super) fn register_broker(
     context: &mut Context<'_>,
     request: &BrokerRegistrationRequest,
@@ -68,7 +66,7 @@ fn register(
     let mut record = record_of(context, request);
     let mut records = Vec::new();
     if let (Some(existing), true) = (&existing, is_same) {
-        // The answer to its registration was lost, or it has something new to say: its life goes on.
+        // The same incarnation is retrying or updating its registration, so it keeps its epoch and state.
         (record.broker_epoch, record.fenced) = (existing.epoch, existing.fenced);
         record.in_controlled_shutdown = existing.in_controlled_shutdown;
     } else {
@@ -111,7 +109,7 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
     check_features(context, &request.features)
 }
 
-/// A registration stands in the log for as long as its broker lives.
+/// Limits the size of a registration, which stays in the metadata as long as the broker does.
 fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
     let sizes = [request.listeners.len(), request.features.len(), request.log_dirs.len()];
     if let Some(size) = sizes.into_iter().find(|size| *size > ITEMS_MAX) {
@@ -131,7 +129,7 @@ fn check_size(request: &BrokerRegistrationRequest) -> Result<(), Rejection> {
     }
 }
 
-/// Two processes with one id would each believe to be the broker.
+/// Prevents two live processes from having the same broker id.
 fn check_duplicate_registration(
     context: &Context<'_>,
     request: &BrokerRegistrationRequest,
@@ -173,7 +171,7 @@ fn check_directories(context: &Context<'_>, request: &BrokerRegistrationRequest)
     Ok(())
 }
 
-/// A broker must understand what the cluster has finalised.
+/// A broker must support all finalized feature levels.
 fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), Rejection> {
     for (name, level) in context.image().features() {
         let range = features.iter().find(|feature| *feature.name == **name);
@@ -221,7 +219,6 @@ fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Regi
     }
 }
 
-/// Decides on the registration of a controller.
 pub(super) fn register_controller(
     context: &mut Context<'_>,
     request: &ControllerRegistrationRequest,
@@ -271,7 +268,6 @@ pub(super) fn register_controller(
     }
 }
 
-/// Decides that a broker is no part of the cluster any more.
 pub(super) fn unregister_broker(
     context: &mut Context<'_>,
     request: &UnregisterBrokerRequest,
@@ -303,7 +299,7 @@ fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>,
     Ok(records)
 }
 
-/// Forgets a controller that is gone; the active one is there.
+/// The active controller cannot be unregistered.
 pub(super) fn unregister_controller(
     context: &mut Context<'_>,
     request: &UnregisterControllerRequest,

@@ -1,4 +1,4 @@
-//! Reading the metadata of a directory without changing it: the newest snapshot, then the log behind it.
+//! Replays a directory's metadata without modifying it: the newest snapshot, then the log after it.
 
 use std::path::{Path, PathBuf};
 
@@ -13,31 +13,29 @@ use klamm_types::Offset;
 
 use super::error::ControllerError;
 
-/// How much of a log is read at a time.
 const WINDOW: usize = 256 << 10;
 
-/// What a directory's metadata adds up to.
+/// The result of a replay.
 #[derive(Debug)]
 pub(super) struct Replayed {
     pub image: Image,
-    /// What the directory was formatted with, for a log that has not begun.
+    /// The bootstrap records, for a log that is still empty.
     pub formatted_with: Vec<MetadataRecord>,
-    /// The voters of a dynamic quorum, and the file that names them.
+    /// The voters of a dynamic quorum, and the file that lists them.
     pub voters: Option<(PathBuf, VotersRecord)>,
-    /// The time of the last batch.
     pub last_timestamp_ms: i64,
-    /// Behind the last batch that is whole.
+    /// The offset after the last valid batch.
     pub end_offset: Offset,
     /// The base offsets of the log's segments.
     pub segments: Vec<Offset>,
-    /// The offsets of its producer snapshots: a roll and a clean stop write one where the log ends.
+    /// The offsets of the producer snapshots, which are written at the log end on a roll and on a clean shutdown.
     pub producer_snapshots: Vec<Offset>,
     pub snapshot: Option<SnapshotId>,
-    /// Bytes of batches behind it.
+    /// The size of the batches after the snapshot.
     pub bytes_since_snapshot: u64,
 }
 
-/// Reads the folder `__cluster_metadata-0`; one that is missing is a fresh start.
+/// Replays `__cluster_metadata-0`. A missing directory is treated as empty.
 pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, ControllerError> {
     let names = names_in(disk, folder)?;
     let offsets_of = |wanted: Suffix| {
@@ -83,7 +81,7 @@ pub(super) fn replay(disk: &dyn Disk, folder: &Path) -> Result<Replayed, Control
     })
 }
 
-/// The names in a folder; none where it is missing.
+/// The file names in a directory; empty if it is missing.
 pub(super) fn names_in(disk: &dyn Disk, folder: &Path) -> Result<Vec<String>, ControllerError> {
     if disk.stat(folder).map_err(io(folder))?.is_none() {
         return Ok(Vec::new());
@@ -91,7 +89,7 @@ pub(super) fn names_in(disk: &dyn Disk, folder: &Path) -> Result<Vec<String>, Co
     Ok(disk.list(folder).map_err(io(folder))?.into_iter().map(|entry| entry.name).collect())
 }
 
-/// The records of `bootstrap.checkpoint`; `None` where there is none.
+/// The records of `bootstrap.checkpoint`; `None` if it does not exist.
 pub(super) fn read_bootstrap(
     disk: &dyn Disk,
     file: &Path,
@@ -104,7 +102,7 @@ pub(super) fn read_bootstrap(
 struct Reader {
     replay: Replay,
     voters: Option<(PathBuf, VotersRecord)>,
-    /// Of batches of the log that count.
+    /// The size of the applied batches.
     bytes: u64,
 }
 
@@ -122,7 +120,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Reads one segment; `false` where it ends in bytes that are no whole batch, which recovery cuts off.
+    /// Replays one segment. Returns `false` if it ends in an invalid or partial batch, which recovery truncates.
     fn read_segment(
         &mut self,
         disk: &dyn Disk,
@@ -156,7 +154,7 @@ impl Reader {
                     Err(_) => return Ok(false),
                 }
             }
-            // A batch that is larger than the window wants a larger one.
+            // Grow the window if it is too small for the next batch.
             window = if position == before { window.saturating_mul(2) } else { WINDOW };
         }
         Ok(true)
@@ -170,7 +168,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Remembers which file named the voters.
+    /// Remembers which file listed the current voters.
     fn note_voters(&mut self, file: &Path) {
         let known = self.voters.as_ref().map(|(_, voters)| voters);
         if self.replay.voters() != known {

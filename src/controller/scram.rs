@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials, decided: who may log in by SCRAM. What is kept proves a password and does not contain it.
+//! AlterUserScramCredentials. The stored keys can verify a password but do not contain it.
 
 use std::collections::BTreeMap;
 
@@ -17,19 +17,18 @@ use klamm_security::scram::{Credential, Hash, ITERATIONS};
 
 use super::decision::{Context, Decision, DecisionResponse, Rejection, check_text};
 
-/// From this metadata.version on there are records for it: 3.5-IV2.
+/// The first `metadata.version` with SCRAM records: 3.5-IV2.
 const LEVEL_SCRAM: i16 = 11;
 
-/// The longest salt: it stands in every login.
+/// The salt is sent in every authentication, so its size is limited.
 const SALT_BYTES_MAX: usize = 1 << 10;
 
-/// What is asked of one user.
 enum Change<'a> {
     Delete(&'a ScramCredentialDeletion),
     Upsert(&'a ScramCredentialUpsertion),
 }
 
-/// Decides on a whole request; each user is answered by itself, and may stand in it once.
+/// Each user succeeds or fails independently, and may appear only once.
 pub(super) fn alter(
     context: &mut Context<'_>,
     request: &AlterUserScramCredentialsRequest,

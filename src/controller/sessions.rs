@@ -1,7 +1,7 @@
-//! What the active controller knows of brokers without having it in its log: when it heard of each, and how far
-//! each has followed the metadata. Made anew when a node takes office; every broker counts as heard of then.
+//! Broker sessions: each broker's last heartbeat and metadata offset. They are not stored in the log; a new active
+//! controller starts a fresh session for every broker.
 //!
-//! Times are milliseconds of a clock that never goes back, so that nobody is fenced because a wall clock jumped.
+//! Times are monotonic milliseconds, so that a wall-clock jump cannot fence a broker.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,23 @@ pub struct BrokerSessions {
     timeout_ms: i64,
     colocated: Option<i32>,
     contacts: BTreeMap<i32, BrokerSession>,
-    /// When leaders are looked at next.
+    /// When the periodic leader elections run next.
     pub(super) next_election_check_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct BrokerSession {
-    /// `None`: its connection is gone and nobody answers at its port.
+    /// `None` if its connection was lost and its port refuses connections.
     last_ms: Option<i64>,
     /// The offset of the last metadata record that it has applied.
     metadata_offset: i64,
-    /// The end of the log when it began to hand its leaderships over.
+    /// The offset of the last record that moved its leaderships in a controlled shutdown.
     shutdown_offset: Option<i64>,
 }
 
 impl BrokerSessions {
-    /// The state of a controller that takes office at `now_ms`. The `colocated` broker, one that shares its life
-    /// with a controller that has no other voter, needs no heartbeats.
+    /// The sessions of a controller that becomes active at `now_ms`. `colocated` is the broker of a standalone node,
+    /// which needs no heartbeats.
     #[must_use]
     pub fn new(image: &Image, timeout_ms: i64, colocated: Option<i32>, now_ms: i64) -> Self {
         let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
@@ -37,67 +37,67 @@ impl BrokerSessions {
         Self { timeout_ms, colocated, contacts, next_election_check_ms: None }
     }
 
-    /// Whether a broker needs no heartbeats.
+    /// Whether this is a standalone node's own broker, which needs no heartbeats.
     #[must_use]
     pub fn is_colocated(&self, broker: i32) -> bool {
         self.colocated == Some(broker)
     }
 
-    /// It was heard of, and has applied the metadata up to this record.
+    /// Renews a session and records the broker's metadata offset.
     pub(super) fn touch(&mut self, broker: i32, metadata_offset: i64, now_ms: i64) {
         let shutdown_offset = self.contacts.get(&broker).and_then(|contact| contact.shutdown_offset);
         self.contacts
             .insert(broker, BrokerSession { last_ms: Some(now_ms), metadata_offset, shutdown_offset });
     }
 
-    /// A new incarnation of it registered: nothing of the one before counts.
+    /// Starts a fresh session for a new incarnation.
     pub(super) fn begin(&mut self, broker: i32, now_ms: i64) {
         let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         self.contacts.insert(broker, contact);
     }
 
-    /// It is gone from the cluster.
+    /// Removes the session of an unregistered broker.
     pub(super) fn forget(&mut self, broker: i32) {
         self.contacts.remove(&broker);
     }
 
-    /// Its session ends at once: nobody answers where it was.
+    /// Expires a session immediately.
     pub(super) fn lose(&mut self, broker: i32) {
         if let Some(contact) = self.contacts.get_mut(&broker) {
             contact.last_ms = None;
         }
     }
 
-    /// Whether it was heard of lately.
+    /// Whether the broker has a valid session.
     #[must_use]
     pub fn is_alive(&self, broker: i32, now_ms: i64) -> bool {
         self.is_colocated(broker) || self.deadline_ms(broker).is_some_and(|deadline_ms| now_ms < deadline_ms)
     }
 
-    /// When its session ends; `None` where it has none.
+    /// When the session expires; `None` if there is none.
     fn deadline_ms(&self, broker: i32) -> Option<i64> {
         self.contacts.get(&broker)?.last_ms.map(|last_ms| last_ms.saturating_add(self.timeout_ms))
     }
 
-    /// Unfenced brokers whose session has ended.
+    /// The unfenced brokers whose sessions have expired.
     pub(super) fn expired(&self, image: &Image, now_ms: i64) -> Vec<i32> {
         let unfenced = image.brokers().values().filter(|broker| !broker.fenced).map(|broker| broker.id);
         unfenced.filter(|broker| !self.is_alive(*broker, now_ms)).collect()
     }
 
-    /// When the next thing is due, on the clock that never goes back; at once where it is in the past. `None` while
-    /// there is nobody to watch.
+    /// The monotonic time of the next session expiry or periodic election, which may be in the past. `None` if nothing
+    /// is scheduled.
     #[must_use]
     pub fn next_deadline_ms(&self, image: &Image) -> Option<i64> {
         let watched =
             image.brokers().values().filter(|broker| !broker.fenced && !self.is_colocated(broker.id));
         let sessions = watched.map(|broker| self.deadline_ms(broker.id).unwrap_or(i64::MIN)).min();
-        // Not looked at yet in this office: somebody has to begin.
+        // If the elections are not scheduled yet in this term, wake up now to schedule them.
         let leaders = (image.brokers().len() > 1).then(|| self.next_election_check_ms.unwrap_or(i64::MIN));
         [sessions, leaders].into_iter().flatten().min()
     }
 
-    /// The offset that it has to let the others reach before it may stop; the first one stays.
+    /// Sets the offset that the other brokers must reach before this one may shut down. The first value is kept.
     pub(super) fn begin_shutdown(&mut self, broker: i32, end_offset: i64) {
         if let Some(contact) = self.contacts.get_mut(&broker) {
             contact.shutdown_offset.get_or_insert(end_offset);
@@ -109,7 +109,7 @@ impl BrokerSessions {
         self.contacts.get(&broker)?.shutdown_offset
     }
 
-    /// The record up to which every broker that serves has applied the metadata.
+    /// The lowest metadata offset among the active brokers.
     pub(super) fn lowest_active_offset(&self, image: &Image) -> i64 {
         let active = image.brokers().values().filter(|it| !it.fenced && !it.in_controlled_shutdown);
         let followed = active.filter(|it| !self.is_colocated(it.id));

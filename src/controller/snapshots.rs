@@ -1,10 +1,9 @@
-//! The snapshots beside the metadata log: which there are, when the next is due, which may go, and the writing
-//! of one.
+//! Metadata snapshots: listing, scheduling, retention and writing.
 //!
-//! A snapshot is written under a name that nobody reads, synced, renamed, and its folder synced: after a power
-//! cut there is all of it or none. Only then is anything deleted that it stands for. The log keeps everything
-//! behind the oldest snapshot that is kept; which one that is, `metadata.max.retention.bytes` and
-//! `metadata.max.retention.ms` say, and the newest always stays.
+//! A snapshot is written under a temporary name, synced and renamed, and then its directory is synced, so it is atomic
+//! across a power failure. Only then is anything that it covers deleted. The log keeps all records after the oldest
+//! retained snapshot. `metadata.max.retention.bytes` and `metadata.max.retention.ms` control retention, and the newest
+//! snapshot is always kept.
 
 use std::collections::BTreeMap;
 use std::io::IoSlice;
@@ -23,10 +22,9 @@ use klamm_types::Offset;
 use super::error::ControllerError;
 use super::replay::{io, names_in};
 
-/// Enough of a snapshot to hold its first batch: header and voters.
+/// Enough to hold a snapshot's first batch, with the header and the voters.
 const HEAD_BYTES: usize = 64 << 10;
 
-/// What the configuration says of snapshots.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SnapshotLimits {
     /// `metadata.log.max.record.bytes.between.snapshots`
@@ -49,31 +47,30 @@ impl SnapshotLimits {
         }
     }
 
-    /// Whether `bytes` behind the last snapshot, which began `age_ms` ago, ask for another.
+    /// `bytes` were appended since the last snapshot, which was started `age_ms` ago.
     pub(super) fn is_snapshot_due(&self, bytes: u64, age_ms: i64) -> bool {
         bytes >= self.bytes_between || (bytes > 0 && self.interval_ms > 0 && age_ms >= self.interval_ms)
     }
 }
 
-/// What is known of a snapshot's file.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct SnapshotInfo {
     pub bytes: u64,
-    /// The time of the last batch that is in it.
+    /// The timestamp of the last batch that it contains.
     pub timestamp_ms: i64,
 }
 
-/// The snapshots of one folder.
+/// The snapshots in the metadata log directory.
 #[derive(Debug)]
 pub(super) struct Snapshots {
     pub limits: SnapshotLimits,
     known: BTreeMap<SnapshotId, SnapshotInfo>,
-    /// Files that were never finished, that are on their way out, or that end before the log begins.
+    /// Files that are partial, marked as deleted, or end before the log starts.
     leftovers: Vec<PathBuf>,
 }
 
 impl Snapshots {
-    /// Looks what there is; `log_start` is where the log's first segment begins.
+    /// Scans the directory. `log_start` is the base offset of the first segment.
     pub(super) fn list(
         disk: &dyn Disk,
         folder: &Path,
@@ -93,7 +90,6 @@ impl Snapshots {
         Ok(snapshots)
     }
 
-    /// Removes what nobody reads.
     pub(super) fn remove_leftovers(&mut self, disk: &dyn Disk) -> Result<(), ControllerError> {
         for path in self.leftovers.drain(..) {
             disk.remove_file(&path).map_err(io(&path))?;
@@ -101,7 +97,6 @@ impl Snapshots {
         Ok(())
     }
 
-    /// The newest.
     pub(super) fn latest(&self) -> Option<SnapshotId> {
         self.known.last_key_value().map(|(id, _)| *id)
     }
@@ -110,7 +105,7 @@ impl Snapshots {
         self.known.contains_key(&id)
     }
 
-    /// One that was put there whole.
+    /// Adds a complete snapshot file that is already in the directory.
     pub(super) fn take_in(
         &mut self,
         disk: &dyn Disk,
@@ -125,14 +120,14 @@ impl Snapshots {
         self.known.insert(id, facts);
     }
 
-    /// Forgets those before `id`, oldest first.
+    /// Removes and returns the snapshots before `id`, oldest first.
     pub(super) fn forget_before(&mut self, id: SnapshotId) -> Vec<SnapshotId> {
         let kept = self.known.split_off(&id);
         std::mem::replace(&mut self.known, kept).into_keys().collect()
     }
 
-    /// The snapshot to begin the log at, where the oldest need not be kept: log and snapshots together are too
-    /// large, or it is too old.
+    /// The second-oldest snapshot, if the oldest has exceeded the age limit or the log and snapshots together exceed
+    /// the size limit.
     pub(super) fn next_log_start(&self, log_bytes: u64, now_ms: i64) -> Option<SnapshotId> {
         let mut oldest_first = self.known.iter();
         let ((_, oldest), (next, _)) = (oldest_first.next()?, oldest_first.next()?);
@@ -151,7 +146,7 @@ fn facts(disk: &dyn Disk, path: &Path) -> Result<SnapshotInfo, ControllerError> 
     let mut head = vec![0; HEAD_BYTES.min(usize::try_from(bytes).unwrap_or(HEAD_BYTES))];
     let filled = file.read_at(&mut head, 0).map_err(io(path))?;
     head.truncate(filled);
-    // One that does not say is as old as can be: it goes first, and is never the last to go.
+    // Without a timestamp it counts as very old. The newest snapshot is kept regardless.
     let timestamp_ms = last_contained_timestamp(&head.into()).unwrap_or(0);
     Ok(SnapshotInfo { bytes, timestamp_ms })
 }
@@ -163,12 +158,12 @@ pub(super) struct SnapshotJob {
     pub folder: PathBuf,
     pub image: Arc<Image>,
     pub head: SnapshotHead,
-    /// The `metadata.version` that its records are written for.
+    /// The `metadata.version` to encode the records for.
     pub level: i16,
 }
 
 impl SnapshotJob {
-    /// Writes it; when this returns, it survives a power cut.
+    /// Writes the snapshot durably.
     pub(super) fn write(&self) -> Result<SnapshotInfo, ControllerError> {
         assert!(!self.image.in_transaction(), "no snapshot is taken inside a transaction");
         let unique = u64::try_from(self.head.now_ms).unwrap_or_default();

@@ -1,9 +1,8 @@
-//! A term of the active controller, without its log: the image as it will be once everything decided is agreed on, and
-//! what waits until a majority has its records. The owner appends what was decided to the log, tells how far that is
-//! agreed on, and ends the term with the quorum's.
+//! One term of the active controller, independent of the log: the image including uncommitted decisions, and the
+//! requests that wait for a commit. The owner appends the decisions, reports the high watermark, and ends the term when
+//! the quorum epoch ends.
 //!
-//! Promised: an answer that follows from records that are not agreed on yet waits for them; what was decided is handed
-//! out in the order in which it was decided.
+//! Guarantees: a response that depends on uncommitted records waits for their commit, and decisions complete in order.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ use super::job::DecisionState;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
-/// See the module; `W` is who waits.
+/// A term of the active controller. `W` is the type of the waiting requests.
 #[derive(Debug)]
 pub struct Term<W> {
     epoch: LeaderEpoch,
@@ -40,24 +39,23 @@ struct Waiting<W> {
     who: W,
 }
 
-/// What decisions look at besides the term.
+/// The inputs of a decision that the term does not own.
 #[derive(Clone, Copy, Debug)]
 pub struct Around<'a> {
     /// This broker's configuration, dynamic values included.
     pub config: &'a BrokerConfig,
-    /// The configuration it was started with.
+    /// The configuration at startup.
     pub static_config: &'a BrokerConfig,
     pub node_id: i32,
-    /// The cluster's id.
     pub cluster_id: &'a str,
-    /// Milliseconds of a clock that never goes back.
+    /// Monotonic time.
     pub elapsed_ms: i64,
-    /// The offset that the next record gets.
+    /// The log end offset.
     pub next_offset: i64,
 }
 
 impl<W> Term<W> {
-    /// The term of `epoch` begins on what was agreed on; every broker counts as heard of now.
+    /// Starts the term of `epoch` from the committed image, with a fresh session for every broker.
     #[must_use]
     pub fn begin(epoch: LeaderEpoch, image: Arc<Image>, session_timeout_ms: i64, elapsed_ms: i64) -> Self {
         let sessions = BrokerSessions::new(&image, session_timeout_ms, None, elapsed_ms);
@@ -75,58 +73,57 @@ impl<W> Term<W> {
         }
     }
 
-    /// The epoch of the quorum that it is the term of.
+    /// The quorum epoch of this term.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// The image as it will be.
+    /// The image, including uncommitted decisions.
     #[must_use]
     pub fn image(&self) -> &Arc<Image> {
         &self.image
     }
 
-    /// Whether something that was decided is not agreed on yet.
+    /// Whether any decision is uncommitted.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
 
-    /// The oldest that was decided, if all of it is before the high watermark.
+    /// Removes and returns the oldest decision if it is committed.
     pub fn take_agreed(&mut self, high_watermark: Offset) -> Option<(Arc<Image>, W)> {
         self.waiting.front().filter(|oldest| oldest.end_offset <= high_watermark)?;
         let Waiting { image, who, .. } = self.waiting.pop_front()?;
         Some((image, who))
     }
 
-    /// The quorum's own records are behind what was decided; nothing waits.
+    /// Continues from an image that has advanced past the quorum's control records. No decision may be waiting.
     pub fn go_on_from(&mut self, image: Arc<Image>) {
         assert!(self.waiting.is_empty(), "uncommitted decisions must not be discarded");
         self.image = image;
     }
 
-    /// Everything that was decided up to now is in the log, which ends at `end_offset`: `builder` has made the image of
-    /// it, where there were records at all. Who need not wait comes back.
+    /// Records that all decisions so far are in the log, which ends at `end_offset`. `builder` holds their image if
+    /// they produced records. Returns `who` if it need not wait.
     pub fn decided(&mut self, builder: Option<ImageBuilder>, end_offset: Offset, who: W) -> Option<W> {
         match builder {
             Some(builder) => self.image = Arc::new(builder.finish(end_offset, self.epoch)),
             None if self.waiting.is_empty() => return Some(who),
             None => {}
         }
-        // An answer that follows from what is not agreed on yet waits for it.
+        // Even a response without records may depend on uncommitted ones.
         let end_offset = self.image.end_offset();
         self.waiting.push_back(Waiting { end_offset, image: Arc::clone(&self.image), who });
         None
     }
 
-    /// The term is over: who waits.
+    /// Ends the term and returns the waiting requests.
     pub fn end(self) -> impl Iterator<Item = W> {
         self.waiting.into_iter().map(|waiting| waiting.who)
     }
 
-    /// When time decides something next, on the clock that never goes back; see
-    /// [`BrokerSessions::next_deadline_ms`].
+    /// The monotonic time of the next timer; see [`BrokerSessions::next_deadline_ms`].
     #[must_use]
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.sessions.next_deadline_ms(&self.image)
@@ -148,8 +145,8 @@ impl<W> Term<W> {
     }
 }
 
-/// The records that a term begins with, built on: a transaction that whoever led before left open counts for nothing,
-/// and a log without any features gets `features`.
+/// Applies and returns a term's first records: they abort a transaction that the previous leader left open, and add
+/// `features` to a log without any.
 pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     if context.image().in_transaction() {
@@ -168,7 +165,7 @@ pub(super) fn opening(context: &mut Context<'_>, features: &[MetadataRecord]) ->
     }
 }
 
-/// The records that a log without features begins with.
+/// The bootstrap records for a log without features.
 fn bootstrap(features: &[MetadataRecord], config: &BrokerConfig) -> Vec<MetadataRecord> {
     let level_named = |wanted: &str| {
         features.iter().find_map(|record| match record {

@@ -1,4 +1,4 @@
-//! The controller thread as its handles see it: the commands it takes and the state it publishes.
+//! The controller thread as its handles see it: the commands it accepts and the state it publishes.
 
 use std::sync::atomic::AtomicI16;
 use std::sync::mpsc::Sender;
@@ -22,11 +22,10 @@ use super::snapshots::{SnapshotInfo, SnapshotJob};
 pub(super) struct Shared {
     pub image: ArcSwap<Image>,
     pub changes: watch::Sender<Arc<Image>>,
-    /// The newest snapshot; told once what it stands for is deleted.
+    /// The newest snapshot, published after retention has been applied.
     pub snapshot: watch::Sender<Option<SnapshotId>>,
-    /// Who leads the quorum.
     pub leader: watch::Sender<Leader>,
-    /// The quorum's protocol: 0 with configured voters, 1 with those in the log.
+    /// 0 with static voters, 1 with voters stored in the log.
     pub kraft_version: AtomicI16,
     pub tally: ControllerMetrics,
     /// Set when the metadata log fails; nothing is decided after that.
@@ -48,43 +47,42 @@ impl Shared {
     }
 
     pub(super) fn publish(&self, image: &Arc<Image>) {
-        // Made here, and not by the first client that has to wait for it.
+        // Build the ACL index here, so that no client request has to wait for it.
         let _ = image.acls().index();
         self.image.store(Arc::clone(image));
         self.changes.send_replace(Arc::clone(image));
     }
 }
 
-/// What is sent to the thread.
 pub(super) enum Command {
     Decide(Box<dyn Job>),
-    /// Look whether a snapshot is due, and what need not be kept.
+    /// Start a snapshot if one is due, and apply retention.
     Maintain,
-    /// A snapshot is on disk, or why it is not.
+    /// The result of writing a snapshot.
     SnapshotWritten(SnapshotId, Result<SnapshotInfo, ControllerError>),
     /// A message for the quorum.
     Member(MemberCommand),
-    /// Close the log and end.
+    /// Close the log and stop.
     Shutdown(oneshot::Sender<Result<(), ControllerError>>),
 }
 
-/// Writes a snapshot on a thread of its own, which tells the controller's thread what came of it.
+/// Writes a snapshot on a separate thread, which reports the result to the controller thread.
 pub(super) fn write_snapshot(job: SnapshotJob, commands: Sender<Command>) -> Option<JoinHandle<()>> {
     let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn(move || {
-        // The controller's thread has ended where the node was dropped meanwhile.
+        // The controller thread may have stopped.
         let _ = commands.send(Command::SnapshotWritten(job.head.id, job.write()));
     });
     thread.inspect_err(|error| tracing::error!(%error, "cannot start the metadata snapshot thread")).ok()
 }
 
-/// The thread; who drops it waits for its end. Nothing is written behind the back of the next one on the directory.
+/// Joins the thread on drop, so that it cannot write to the directory after the next owner has opened it.
 #[derive(Debug)]
 pub(super) struct ControllerThread(Option<JoinHandle<()>>);
 
 impl Drop for ControllerThread {
     fn drop(&mut self) {
         if let Some(thread) = self.0.take().filter(|it| it.thread().id() != std::thread::current().id()) {
-            // It has panicked, or it has not: it is gone.
+            // The thread is gone even if it panicked.
             let _ = thread.join();
         }
     }

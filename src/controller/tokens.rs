@@ -1,5 +1,5 @@
-//! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, decided; and the end of tokens that have expired.
-//! The metadata has no token's HMAC: every node computes it from the id and the key that they share.
+//! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken, and the removal of expired tokens. The metadata
+//! does not store a token's HMAC: each node computes it from the token id and the shared secret key.
 
 use klamm_metadata::tokens::{is_expired, may_renew};
 use klamm_metadata::{METADATA_VERSION, MetadataRecord};
@@ -18,13 +18,13 @@ use klamm_security::{Principal, TokenKey};
 
 use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_BYTES_MAX, check_text};
 
-/// From this metadata.version on there are records for it: 3.6-IV2.
+/// The first `metadata.version` with delegation token records: 3.6-IV2.
 const LEVEL_TOKENS: i16 = 14;
 
-/// The time in an answer that has none.
+/// The timestamp in error responses.
 const NO_TIME: i64 = -1;
 
-/// Who asks, and when.
+/// The requesting principal and the current time.
 #[derive(Clone, Copy)]
 pub(super) struct Requester<'a> {
     pub principal: &'a Principal,
@@ -36,7 +36,7 @@ fn rejection(code: ErrorCode) -> Rejection {
     Rejection::new(code, code.message())
 }
 
-/// Decides on a new token, for whoever asks or for somebody whom they may ask for.
+/// Creates a token for the requester, or for a user on whom the requester has CreateTokens.
 pub(super) fn create(
     context: &mut Context<'_>,
     request: &CreateDelegationTokenRequest,
@@ -83,7 +83,7 @@ fn new_token(
     let (owner, requester) = (owner.to_string(), caller.principal.to_string());
     if owner != requester {
         context.authorization.user(Operation::CreateTokens, &owner)?;
-        // Whoever logs in by the token is a user: there is none of any other kind to stand for.
+        // A token always authenticates as a User principal, so its owner must be one.
         check_kind(request.owner_principal_type.as_deref().unwrap_or_default())?;
     }
     let renewers = request.renewers.iter().map(|renewer| {
@@ -124,7 +124,7 @@ fn check_kind(principal_type: &str) -> Result<(), Rejection> {
     if principal_type == USER { Ok(()) } else { Err(rejection(ErrorCode::InvalidPrincipalType)) }
 }
 
-/// What tokens are signed with, if there may be any.
+/// The signing key. Fails if tokens are disabled or unsupported.
 fn key(context: &Context<'_>) -> Result<TokenKey, Rejection> {
     let key = context.config.tokens.secret_key.as_ref();
     let key = key.ok_or_else(|| rejection(ErrorCode::DelegationTokenAuthDisabled))?;
@@ -134,8 +134,7 @@ fn key(context: &Context<'_>) -> Result<TokenKey, Rejection> {
     Ok(TokenKey::new(key.reveal()))
 }
 
-/// The token with this HMAC, for somebody who may renew it. All are tried: that takes a microsecond each, and is seldom
-/// asked for.
+/// Finds the token with this HMAC by a linear search: each comparison takes a microsecond, and these requests are rare.
 fn find(
     context: &Context<'_>,
     hmac: &[u8],
@@ -161,7 +160,6 @@ fn check_age(token: &DelegationTokenRecord, caller: Requester<'_>) -> Result<(),
     if is_expired(token, caller.now_ms) { Err(rejection(ErrorCode::DelegationTokenExpired)) } else { Ok(()) }
 }
 
-/// Decides on a longer life of a token.
 pub(super) fn renew(
     context: &mut Context<'_>,
     request: &RenewDelegationTokenRequest,
@@ -182,7 +180,7 @@ pub(super) fn renew(
     })
 }
 
-/// Decides on the end of a token: at once, where the time until then is negative.
+/// A negative period removes the token immediately.
 pub(super) fn expire(
     context: &mut Context<'_>,
     request: &ExpireDelegationTokenRequest,
@@ -237,7 +235,6 @@ fn decision<A: DecisionResponse + Default>(
     }
 }
 
-/// Removes the tokens that have expired.
 pub(super) fn remove_expired(context: &mut Context<'_>, now_ms: i64) -> Decision<()> {
     let tokens = context.image().delegation_tokens().values();
     let records: Vec<_> = tokens.filter(|token| is_expired(token, now_ms)).map(removal).collect();
@@ -251,7 +248,7 @@ pub(super) fn remove_expired(context: &mut Context<'_>, now_ms: i64) -> Decision
 }
 
 impl DecisionResponse for CreateDelegationTokenResponse {
-    /// Nothing is told of a token that is not made.
+    /// Clears the id and HMAC of the token that was not created.
     fn reject(&mut self, rejection: &Rejection) {
         if self.error_code == 0 {
             *self = Self {

@@ -1,4 +1,4 @@
-//! DeleteTopics and CreatePartitions, decided.
+//! DeleteTopics and CreatePartitions.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
 use super::placement::{check_manual, place};
 use super::topics::{PARTITIONS_PER_REQUEST_MAX, new_partition};
 
-/// Decides on a whole DeleteTopics request, by name or by id.
+/// Deletes topics by name or by id.
 pub(super) fn delete(
     context: &mut Context<'_>,
     request: &DeleteTopicsRequest,
@@ -49,7 +49,7 @@ pub(super) fn delete(
     Decision { records, response: DeleteTopicsResponse { throttle_time_ms, responses, ..Default::default() } }
 }
 
-/// The topics that a request means more than once, by name or by id: none of them is deleted.
+/// The topics that a request lists more than once, by name or by id. They are not deleted.
 fn named_twice(image: &Image, requested: &[DeleteTopicState]) -> BTreeSet<Uuid> {
     let mut seen = BTreeSet::new();
     let ids = requested.iter().filter_map(|state| find_topic(image, state).ok()).map(|topic| topic.id);
@@ -66,7 +66,7 @@ fn delete_one(
         return Err(Rejection::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
     }
     if let (Some(name), false) = (&state.name, may_all) {
-        // Who may not know of a topic is not told that there is none.
+        // Do not reveal to an unauthorized client whether the topic exists.
         context.authorization.topic(Operation::Describe, name)?;
     }
     let topic = find_topic(context.image(), state)?;
@@ -86,7 +86,7 @@ fn delete_one(
     Ok((name, record))
 }
 
-/// The name of a topic that was asked for by its id, for who may know it.
+/// The name of a topic requested by id, if the client may describe it.
 fn known_name(context: &Context<'_>, id: Uuid) -> Option<Str> {
     let name = context.image().topic_by_id(id)?.name.as_str();
     context.authorization.allows(Operation::Describe, (ResourceType::Topic, name)).then(|| name.into())
@@ -111,7 +111,6 @@ fn unknown_topic() -> Rejection {
     Rejection::new(ErrorCode::UnknownTopicOrPartition, "This server does not host this topic-partition.")
 }
 
-/// Decides on a whole CreatePartitions request.
 pub(super) fn create_partitions(
     context: &mut Context<'_>,
     request: &CreatePartitionsRequest,

@@ -1,4 +1,4 @@
-//! CreateTopics, decided: names, counts, replicas, settings; one atomic batch of records for one request.
+//! CreateTopics: validates names, counts, assignments and configs, and writes one atomic batch per request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,12 +20,12 @@ use super::decision::{
 };
 use super::placement::{check_manual, default_directory, is_active, place};
 
-/// The most partitions that one request may make: they stand in one batch.
+/// The most partitions that one request may create, because its records form one batch.
 pub(super) const PARTITIONS_PER_REQUEST_MAX: i64 = 10_000;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// Decides on a whole request. Topics are independent: one that is refused does not stop the others.
+/// Each topic succeeds or fails independently.
 pub(super) fn create(
     context: &mut Context<'_>,
     request: &CreateTopicsRequest,
@@ -38,7 +38,7 @@ pub(super) fn create(
     let may_all = context.authorization.allows_on_cluster(Operation::Create);
     for topic in &request.topics {
         let outcome = match (&too_large, twice.contains(topic.name.as_str())) {
-            // One answer stands for all entries of the name.
+            // Duplicate entries share one result.
             (_, true) if !answered.insert(topic.name.as_str()) => continue,
             (_, true) => {
                 Err(Rejection::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
@@ -126,7 +126,7 @@ fn create_one(
     Ok((records, result))
 }
 
-/// Legal, free, and not so like another that metric systems would take them for one.
+/// Checks that the name is valid, unused, and does not collide with another in metric names.
 fn check_name(image: &Image, name: &str) -> Result<TopicName, Rejection> {
     let name = TopicName::new(name)
         .map_err(|error| Rejection::new(ErrorCode::InvalidTopicException, error.to_string()))?;
@@ -250,7 +250,7 @@ fn topic_records(
     records
 }
 
-/// A partition's first registration: in sync is who is up, and the first of those leads.
+/// A new partition's record. The active replicas form the ISR, and the first of them leads.
 pub(super) fn new_partition(image: &Image, topic_id: Uuid, number: i32, replicas: &[i32]) -> PartitionRecord {
     let isr: Vec<i32> = replicas.iter().copied().filter(|replica| is_active(image, *replica)).collect();
     PartitionRecord {

@@ -1,4 +1,5 @@
-//! A term as the active controller: requests are decided on the image as it will be, and answered once it is.
+//! The active controller: it decides requests on an image that includes uncommitted records, and responds after the
+//! commit.
 
 use std::sync::Arc;
 
@@ -12,23 +13,23 @@ use super::super::sessions::BrokerSessions;
 use super::super::term::{Around, Term, opening};
 use super::Member;
 
-/// A term, and who waits for what was decided in it.
+/// The current term, with the requests that wait for a commit.
 pub(super) type ActiveTerm = Term<Vec<Box<dyn Job>>>;
 
-/// Refuses what waits.
+/// Fails all waiting requests.
 pub(super) fn reject(active: ActiveTerm, rejection: &Rejection) {
     for job in active.end().flatten() {
         job.respond(Some(rejection));
     }
 }
 
-/// The answer of what nobody has asked for.
+/// The response of internal jobs.
 impl DecisionResponse for () {
     fn reject(&mut self, _: &Rejection) {}
 }
 
 impl Member {
-    /// Takes office where this node leads and has everything that was agreed on before its term.
+    /// Becomes the active controller once this node leads and its epoch's first record is committed.
     pub(super) fn activate(&mut self) {
         let (Some(epoch_start), Some(high_watermark)) =
             (self.quorum.epoch_start(), self.quorum.high_watermark())
@@ -52,7 +53,7 @@ impl Member {
         self.decide(vec![Box::new(Pending::detached(begin))]);
     }
 
-    /// Leaves office where the term is over: what was not agreed on counts for nothing here.
+    /// Deactivates the controller if its term has ended, and discards the uncommitted decisions.
     pub(super) fn deactivate(&mut self) {
         let leads = self.quorum.role() == RoleName::Leader;
         let is_over = |active: &mut ActiveTerm| !leads || active.epoch() != self.quorum.epoch();
@@ -63,13 +64,13 @@ impl Member {
         }
     }
 
-    /// When the office wants to be looked at, on the clock that never jumps.
+    /// The monotonic time of the active controller's next timer.
     pub(super) fn active_deadline_ms(&self) -> i64 {
         let deadline_ms = self.active.as_ref().and_then(ActiveTerm::next_deadline_ms);
         deadline_ms.unwrap_or(i64::MAX)
     }
 
-    /// What the time asks the active controller for: silent brokers are fenced, leaders balanced.
+    /// Runs the timers that are due: broker session expiry and periodic leader elections.
     pub(super) fn tick_active(&mut self) {
         if self.active_deadline_ms() <= self.clock.elapsed_ms() {
             self.decide(vec![due()]);
@@ -99,7 +100,7 @@ impl Member {
         let appends = match decided {
             Ok(appends) => appends,
             Err(error) => {
-                // Nothing was written, and what was decided is forgotten.
+                // Nothing was written, and the decisions are discarded.
                 let rejection = Rejection::new(ErrorCode::InvalidRequest, error.to_string());
                 return group.into_iter().for_each(|job| job.respond(Some(&rejection)));
             }
@@ -119,7 +120,7 @@ impl Member {
         }
     }
 
-    /// Writes what was decided. `false` where the term is over, or the disk failed.
+    /// Appends the decided batches. Returns `false` if the term has ended or the disk failed.
     fn append(&mut self, epoch: LeaderEpoch, appends: &[Vec<u8>]) -> bool {
         let now_ms = self.now_ms();
         for bytes in appends {

@@ -1,29 +1,25 @@
-//! How the quorum is, for those who ask (DescribeQuorum).
+//! The quorum's state for DescribeQuorum.
 
 use klamm_types::Offset;
 
 use super::super::quorum::{Quorum, QuorumLog, ReplicaProgress, RoleName, Voter};
 use super::log::ReplicaLog;
 
-/// What a node knows of its quorum.
+/// One node's view of the quorum.
 #[derive(Clone, Debug, Default)]
 pub struct QuorumDescription {
-    /// Whether it leads: only then the progress of the others is known.
+    /// Whether this node is the leader. Only the leader knows the progress of other replicas.
     pub leads: bool,
-    /// Who leads, as far as it knows.
     pub leader_id: Option<i32>,
     pub epoch: i32,
-    /// What the node is.
     pub role: Option<RoleName>,
-    /// Whom it has voted for in this epoch.
+    /// The node that it voted for in this epoch.
     pub voted_for: Option<i32>,
-    /// The end of its log.
     pub end_offset: Offset,
-    /// What a majority has.
     pub high_watermark: Offset,
     pub voters: Vec<ReplicaProgress>,
     pub observers: Vec<ReplicaProgress>,
-    /// Where the voters listen.
+    /// The voters that have endpoints.
     pub nodes: Vec<Voter>,
 }
 

@@ -1,9 +1,9 @@
-//! The metadata log of one node of a quorum, on its directory: what [`QuorumLog`] asks for, done and on disk.
+//! The on-disk implementation of [`QuorumLog`].
 //!
-//! Beside the log and its snapshots in `__cluster_metadata-0`: `quorum-state` (epoch, leader, vote), synced before
-//! a message that depends on it leaves; `voteless`, an empty file for as long as this node has no vote, because its
-//! directory was made new as one of several voters; `….checkpoint.part`, a snapshot on its way in, which is renamed
-//! once it is whole, checked and synced.
+//! Besides the log and its snapshots, `__cluster_metadata-0` holds:
+//! - `quorum-state`: the epoch, leader and vote, synced before any message that depends on them is sent.
+//! - `voteless`: an empty file that exists while a cluster node with a new directory is not yet allowed to vote.
+//! - `….checkpoint.part`: a snapshot being fetched, renamed once it is complete, validated and synced.
 
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -28,18 +28,17 @@ use super::super::quorum::{
 use super::super::quorum_state::QuorumState;
 use super::super::replay::io;
 
-/// Says that this node has no vote.
+/// Exists while this node must not vote.
 const VOTELESS_FILE: &str = "voteless";
 
-/// How much of the log is read at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// The log of a node of a quorum.
+/// This node's replica of the metadata log.
 pub(super) struct ReplicaLog {
     pub(super) inner: MetadataLog,
     folder: PathBuf,
     clock: Arc<dyn Clock>,
-    /// A snapshot on its way in.
+    /// The snapshot being fetched.
     part: Option<Part>,
 }
 
@@ -49,7 +48,7 @@ struct Part {
     file: Arc<dyn DiskFile>,
 }
 
-/// What a node of a quorum begins with.
+/// The opened log and the state recovered from it.
 pub(super) struct Opened {
     pub log: ReplicaLog,
     pub membership: Membership,
@@ -60,7 +59,7 @@ pub(super) struct Opened {
 }
 
 impl ReplicaLog {
-    /// Opens the log of a node of a cluster. A new directory is formatted, and has no vote at first.
+    /// Opens the log of a cluster node. A new directory is formatted, and cannot vote at first.
     pub(super) fn open(
         home: &MetadataDir<'_>,
         found: &FoundMetadata,
@@ -72,13 +71,13 @@ impl ReplicaLog {
         disk.create_dir(&folder).map_err(io(&folder))?;
         let marker = folder.join(VOTELESS_FILE);
         let replayed = &found.replayed;
-        // A directory that was formatted for voters by name has theirs, with the ids of their directories.
+        // A directory formatted with initial voters lists them with their directory ids.
         let has_snapshot = replayed.snapshot.is_some_and(|id| id != Snapshot::BOOTSTRAP);
         let is_bare = replayed.segments.is_empty()
             && !has_snapshot
             && replayed.voters.is_none()
             && found.state.is_none();
-        // Whatever stands beside it: without a log and an epoch it may be a voter's that was wiped.
+        // Without a log and an epoch, this may be a voter's wiped directory, whatever other files it has.
         if found.is_new() || is_bare {
             replace_file(&*disk, &marker, b"").map_err(io(&marker))?;
         }
@@ -105,8 +104,8 @@ impl ReplicaLog {
 
     /// Opens the log of a standalone node; a new directory is formatted with the node as its only voter, at `endpoint`.
     ///
-    /// Nobody else can truncate this log, so everything that [`FoundMetadata`] has replayed is committed and is not read
-    /// a second time.
+    /// No leader can truncate this log, so everything that [`FoundMetadata`] has replayed is committed and is not read
+    /// again.
     pub(super) fn open_standalone(
         home: &MetadataDir<'_>,
         found: &FoundMetadata,
@@ -140,7 +139,7 @@ impl ReplicaLog {
         Ok(Opened { log, local, membership, may_vote: true, image: replayed.image.clone() })
     }
 
-    /// A crash while a snapshot was taken over may have left a log that it does not follow from.
+    /// A crash while installing a fetched snapshot can leave a log that diverges from it.
     fn truncate_if_diverged(&mut self, id: Snapshot) -> Result<(), ControllerError> {
         let Some(last) = id.end_offset.0.checked_sub(1).filter(|last| *last >= self.start_offset().0) else {
             return Ok(());
@@ -152,7 +151,7 @@ impl ReplicaLog {
         Ok(())
     }
 
-    /// The image of a snapshot, and the voters it names.
+    /// Loads a snapshot's image and voters.
     pub(super) fn load_snapshot(&self, id: Snapshot) -> Result<Replay, ControllerError> {
         let file = self.folder.join(id.file_name());
         let bytes = read_small(self.disk(), &file).map_err(io(&file))?.unwrap_or_default();
@@ -162,7 +161,7 @@ impl ReplicaLog {
         Ok(replay)
     }
 
-    /// Hands on whole batches between the two offsets, a few at a time.
+    /// Calls `take` with chunks of complete batches between the two offsets.
     pub(super) fn each_batch(
         &self,
         from: Offset,
@@ -179,7 +178,7 @@ impl ReplicaLog {
         Ok(())
     }
 
-    /// The newest snapshot, by its name on the disk.
+    /// The id of the newest snapshot on disk.
     pub(super) fn newest(&self) -> Option<Snapshot> {
         self.inner.snapshots.latest()
     }
@@ -221,7 +220,7 @@ impl ReplicaLog {
     }
 }
 
-/// What a snapshot says of the voters counts before its end.
+/// A snapshot's voters take effect at its last offset.
 fn note_voters(membership: &mut Membership, id: Snapshot, replay: &Replay) {
     let at = Offset(id.end_offset.0 - 1);
     if let Some(voters) = replay.voters() {
@@ -232,7 +231,7 @@ fn note_voters(membership: &mut Membership, id: Snapshot, replay: &Replay) {
     }
 }
 
-/// The voters that a snapshot up to `end_offset` is to name.
+/// The voters to store in a snapshot that ends at `end_offset`.
 pub(super) fn voters_record(membership: &Membership, end_offset: Offset) -> Option<VotersRecord> {
     let is_dynamic = membership.kraft_version_before(end_offset) > 0;
     membership.voters_before(end_offset).filter(|_| is_dynamic).map(VoterSet::to_record)
@@ -289,7 +288,7 @@ impl QuorumLog for ReplicaLog {
         for batch in batches(sent) {
             let batch = match batch {
                 Ok(batch) => batch,
-                // Cut off where the fetch was full.
+                // A partial batch at the fetch size limit.
                 Err(klamm_record::BatchError::Truncated { .. }) => break,
                 Err(error) => return Err(AppendRefused::Damaged(error.to_string())),
             };

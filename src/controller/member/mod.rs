@@ -1,9 +1,10 @@
-//! A node of the quorum: one thread that owns the metadata log and its [`Quorum`]. What arrives, from the
-//! listener or from the way out ([`peers`]), and what time it is goes in; what is agreed on becomes images.
+//! The controller thread, which owns the metadata log and its [`Quorum`]. It feeds the quorum requests from the
+//! listener, responses from [`peers`] and the time, and publishes committed records as images.
 //!
-//! In office ([`active`]) requests are decided on the image as it will be, appended, and answered once a majority has
-//! them on disk. Whoever loses office throws that image away: only what was agreed on was ever published. A follower
-//! and an observer publish what the high watermark has passed. When the disk has failed the node falls silent.
+//! The active controller ([`active`]) decides requests on an image that includes uncommitted records, appends the
+//! result, and responds once a majority has it on disk. That image is discarded on losing leadership; only committed
+//! metadata is ever published. Followers and observers publish up to the high watermark. After a disk failure the node
+//! stops taking part in the quorum.
 //!
 //! A standalone node is a quorum of one. It elects itself while it starts, and has no peers to call ([`standalone`]).
 
@@ -46,64 +47,63 @@ use super::quorum::{
 use super::snapshots::SnapshotInfo;
 use super::thread::{Command, Shared, write_snapshot};
 
-/// How many requests are taken before the log is written.
+/// The most requests that are decided before the log is written.
 const GROUP_MAX: usize = 1_000;
 /// The longest the thread sleeps while a deadline is pending.
 const WAIT_MS_MAX: i64 = 1_000;
 
-/// Who leads the quorum, as far as this node knows.
+/// The quorum leader as known to this node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Leader {
-    /// Its node id.
     pub id: Option<i32>,
     pub epoch: i32,
-    /// Where its controller listens.
+    /// Its controller listener.
     pub endpoint: Option<Endpoint>,
-    /// It is this node, and it decides.
+    /// Whether this node is the active controller.
     pub is_active: bool,
 }
 
-/// What is sent to the thread of a member.
+/// Quorum-related commands for the controller thread.
 pub(super) enum MemberCommand {
-    /// Another node asks.
+    /// A request from another node.
     Request { request: Request, reply: oneshot::Sender<Response> },
-    /// What came of a call.
+    /// The result of a request to another node.
     Response { call: u64, result: Result<Response, CallFailure> },
-    /// A change of the voters is asked for.
+    /// AddRaftVoter or RemoveRaftVoter.
     ChangeVoters { request: VoterChangeRequest, reply: oneshot::Sender<Response> },
-    /// How is the quorum?
+    /// DescribeQuorum.
     Describe(oneshot::Sender<QuorumDescription>),
 }
 
-/// The state of the thread.
+/// The state of the controller thread.
 pub(super) struct Member {
     quorum: Quorum<ReplicaLog>,
     shared: Arc<Shared>,
-    /// All that was agreed on, as far as this node knows.
+    /// The committed metadata known to this node.
     image: Arc<Image>,
     active: Option<ActiveTerm>,
     uncommitted: Uncommitted,
-    /// What a log without features begins with.
+    /// The initial records for a log without features.
     bootstrap: Vec<MetadataRecord>,
     static_config: Arc<BrokerConfig>,
     config: Arc<BrokerConfig>,
     node_id: i32,
     cluster_id: Arc<str>,
     clock: Arc<dyn Clock>,
-    /// The wall clock's time when the other clock stood at zero: elections must not follow its jumps.
+    /// The wall-clock time at monotonic time zero. Elections must not be affected by wall-clock jumps.
     epoch_ms: i64,
     /// `None` on a standalone node.
     peers: Option<(Peers, JoinHandle<()>)>,
     replies: HashMap<u64, oneshot::Sender<Response>>,
     next_token: u64,
-    /// The way to this thread, for the one that writes a snapshot.
+    /// This thread's command channel, for the snapshot thread.
     commands: Weak<Mutex<Option<Sender<Command>>>>,
     last_snapshot_ms: i64,
     writing: Option<JoinHandle<()>>,
 }
 
 impl Member {
-    /// Runs until every handle is gone or one asked for the end.
+    /// Runs until shutdown or until all handles are dropped.
     pub(super) fn run(mut self, commands: &Receiver<Command>) {
         self.process_events();
         self.maintain();
@@ -127,7 +127,7 @@ impl Member {
         }
     }
 
-    /// Takes what waits. Who asked for the end, if somebody did.
+    /// Handles the queued commands. Returns the reply channel of a shutdown command, if there was one.
     fn take(
         &mut self,
         first: Option<Command>,
@@ -148,7 +148,7 @@ impl Member {
             next = if more { commands.try_recv().ok() } else { None };
         }
         if !group.is_empty() {
-            // What has come meanwhile may have cost the office, or brought it.
+            // The commands above may have changed the leadership.
             self.process_events();
             self.decide(group);
         }
@@ -184,7 +184,7 @@ impl Member {
         self.next_token
     }
 
-    /// Milliseconds that follow the clock that never jumps, about the wall clock's.
+    /// Monotonic milliseconds that approximate the wall clock.
     fn now_ms(&self) -> i64 {
         self.epoch_ms.saturating_add(self.clock.elapsed_ms())
     }
@@ -208,7 +208,7 @@ impl Member {
         self.shared.failure.get().is_some()
     }
 
-    /// Does something with the quorum; a log that failed ends this node's part in it.
+    /// Runs a quorum operation. A log failure takes this node out of the quorum.
     fn guard(&mut self, act: impl FnOnce(&mut Self) -> Result<(), LogFailure>) {
         if !self.has_failed()
             && let Err(failure) = act(self)
@@ -234,7 +234,8 @@ impl Member {
         self.publish_leader();
     }
 
-    /// Draws the conclusions of what has happened: sends, publishes, answers, takes or leaves office.
+    /// Acts on the quorum's state: sends messages, publishes images, responds, and activates or deactivates the
+    /// controller.
     fn process_events(&mut self) {
         if self.has_failed() {
             return;
@@ -296,7 +297,7 @@ impl Member {
         });
     }
 
-    /// Publishes what the high watermark has passed, and answers those who waited for it.
+    /// Publishes the metadata up to the high watermark and responds to the requests that waited for it.
     fn advance(&mut self) -> Result<(), ControllerError> {
         let Some(high_watermark) = self.quorum.high_watermark() else { return Ok(()) };
         self.uncommitted.agreed(high_watermark, self.clock.elapsed(), &self.shared.tally);
@@ -321,7 +322,7 @@ impl Member {
         Ok(())
     }
 
-    /// The image that the log adds up to before `end_offset`.
+    /// Replays the log up to `end_offset`, exclusive.
     fn read_up_to(&self, end_offset: Offset) -> Result<Image, ControllerError> {
         let log = self.quorum.log();
         let mut replay = match log.newest() {
@@ -353,7 +354,7 @@ impl Member {
         }
     }
 
-    /// Does what time and size ask for: retention of the log, and the next snapshot.
+    /// Applies retention and starts a snapshot if one is due.
     fn maintain(&mut self) {
         if self.has_failed() {
             return;
@@ -388,7 +389,7 @@ impl Member {
     fn take_snapshot(&mut self, id: SnapshotId, written: Result<SnapshotInfo, ControllerError>) {
         self.writing = None;
         match written {
-            // One that was taken over from the leader meanwhile is newer.
+            // A snapshot fetched from the leader in the meantime may be newer.
             Ok(facts) if self.quorum.log().newest().is_none_or(|newest| newest < id) => {
                 tracing::info!(end_offset = %id.end_offset, bytes = facts.bytes, "metadata snapshot written");
                 self.quorum.log_mut().inner.snapshots().add(id, facts);
@@ -404,14 +405,14 @@ impl Member {
     fn close(&mut self) -> Result<(), ControllerError> {
         self.process_events();
         if let Some(writing) = self.writing.take() {
-            // One that panicked has left a file that nobody reads.
+            // If the thread panicked, it left only a partial file, which is never read.
             let _ = writing.join();
         }
         if self.is_standalone() {
             self.fence_own_broker()?;
         }
         let now_ms = self.now_ms();
-        // The only voter would elect itself again at once.
+        // The only voter would immediately elect itself again.
         if !self.quorum.is_only_voter() {
             self.guard(|member| member.quorum.resign(now_ms));
             self.send_outputs();

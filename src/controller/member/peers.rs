@@ -1,5 +1,5 @@
-//! The way out to the other nodes of the quorum: a thread with a runtime of its own, so that no stalled disk and no
-//! crowd of clients costs an election. One connection a place; what cannot be sent is answered as lost, at once.
+//! Sends requests to other quorum nodes. It has its own thread and runtime, so that a stalled disk or client load
+//! cannot cause an election. There is one connection per endpoint, and a request that cannot be sent fails immediately.
 
 use std::collections::HashMap;
 use std::io;
@@ -26,13 +26,12 @@ use super::super::quorum::{CallFailure, Endpoint, Request, Response};
 use super::super::thread::Command;
 use super::MemberCommand;
 
-/// From this version of Fetch on a replica names itself in another place.
+/// The first Fetch version that carries the replica id in `replica_state`.
 const REPLICA_STATE_FROM: i16 = 15;
 
-/// The endpoint type of DescribeCluster that a controller's listener serves.
+/// The DescribeCluster endpoint type for controllers.
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
-/// What is to be sent.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub call: u64,
@@ -40,15 +39,15 @@ pub(super) struct Outgoing {
     pub request: Request,
 }
 
-/// The way out; it ends with its last handle.
+/// The queue of outgoing requests. The thread ends when all senders are dropped.
 pub(super) type Peers = mpsc::UnboundedSender<Outgoing>;
 
-/// The way back to the thread that owns the quorum.
+/// The controller thread's command channel.
 type ResponseSender = Weak<parking_lot::Mutex<Option<Sender<Command>>>>;
 
 type Slot = Arc<Mutex<Option<Connection>>>;
 
-/// Starts the thread. Answers go to `responses`.
+/// Starts the network thread.
 pub(super) fn spawn(
     cluster_id: Arc<str>,
     node_id: i32,
@@ -109,17 +108,17 @@ async fn run(
                 }
                 _ => CallFailure::Lost,
             });
-            // Nobody waits where the node has ended meanwhile.
+            // The controller thread may have stopped.
             if let Some(responses) = responses.upgrade().and_then(|responses| responses.lock().clone()) {
                 let _ = responses.send(Command::Member(MemberCommand::Response { call, result }));
             }
         });
     }
-    // The last words of a node that stops.
+    // Let a stopping node's last requests, such as EndQuorumEpoch, complete.
     while calls.join_next().await.is_some() {}
 }
 
-/// Says that this node is in the wrong place: it would ask in vain for ever.
+/// Logs a cluster id mismatch, which retrying will never resolve.
 async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str) {
     let Some(connection) = slot.lock().await.clone() else { return };
     let described = describe_cluster(&connection).await.ok().filter(|answer| answer.error_code == 0);
@@ -132,17 +131,15 @@ async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str
     );
 }
 
-/// Asks a controller's listener for its cluster's id and active controller.
-///
-/// # Errors
-/// It does not answer, or is too old to know the request.
+/// Requests the cluster id and active controller from a controller listener. Fails if it does not respond or is too old
+/// to support the request.
 pub async fn describe_cluster(connection: &Connection) -> Result<DescribeClusterResponse, ConnectionError> {
     connection
         .call(&DescribeClusterRequest { endpoint_type: CONTROLLER_ENDPOINTS, ..Default::default() })
         .await
 }
 
-/// One request over the connection to `endpoint`, which is made where there is none.
+/// Sends one request to `endpoint`, connecting first if necessary.
 async fn send_request(
     slot: &Slot,
     endpoint: &Endpoint,
@@ -173,7 +170,7 @@ async fn send_request(
         Request::Fetch(requested) => {
             let version = connection.version_of::<FetchRequest>(i16::MAX)?;
             let mut request = fetch::request(requested, cluster_id);
-            // One of the two places says who fetches.
+            // Only one of the two fields may carry the replica id.
             if version >= REPLICA_STATE_FROM {
                 request.replica_id = -1;
             } else {
@@ -195,7 +192,7 @@ async fn send_request(
             Ok(add::answered(&pending.answer().await?))
         }
         Request::ApiVersions => {
-            // Whoever does not say what it is is refused by some.
+            // Some servers reject a request without a client software name.
             let request = ApiVersionsRequest {
                 client_software_name: "klamm".into(),
                 client_software_version: env!("CARGO_PKG_VERSION").into(),

@@ -1,5 +1,5 @@
-//! The broker of a standalone node. It shares the life of its controller, so it sends no registration and no
-//! heartbeats: the controller registers and unfences it while it starts, and fences it when it stops.
+//! The broker of a standalone node. It starts and stops with its controller, so it sends no registration and no
+//! heartbeats: the controller registers and unfences it at startup, and fences it at shutdown.
 
 use klamm_metadata::MetadataRecord;
 use klamm_metadata::record::LEVEL_CONTROLLER_REGISTRATION;

@@ -1,4 +1,4 @@
-//! How a node takes its place in the quorum: as one of a cluster, or standalone, as a quorum of one.
+//! Starts the controller as a member of a cluster's quorum, or standalone as a quorum of one.
 
 use std::collections::HashMap;
 use std::sync::{Arc, mpsc};
@@ -24,24 +24,23 @@ use super::super::{Commands, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
 use super::{Leader, Member, MemberCommand, QuorumDescription, peers};
 
-/// What a node of a quorum of several is started with besides.
+/// Additional options for a node of a cluster.
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
-    /// The voters as configured (`controller.quorum.voters`): id and where they listen.
+    /// The ids and endpoints in `controller.quorum.voters`.
     pub voters: Vec<(i32, Endpoint)>,
-    /// Whom to ask who leads (`controller.quorum.bootstrap.servers`).
+    /// The endpoints for discovering the leader (`controller.quorum.bootstrap.servers`).
     pub bootstrap: Vec<Endpoint>,
-    /// Where this node listens for the quorum; none for a broker alone.
+    /// This node's controller listeners; empty on a broker-only node.
     pub endpoints: Vec<Endpoint>,
-    /// Timeouts.
     pub settings: QuorumSettings,
-    /// How the other controllers are connected to.
+    /// The options for connecting to other controllers.
     pub calls: ConnectionOptions,
-    /// The node has records of partitions, so its cluster exists already, even if its metadata log is empty.
+    /// The node has partition data, so its cluster already exists even if its metadata log is empty.
     pub has_records: bool,
 }
 
-/// The options' controller endpoint, or the one of the `server.properties` that Kafka ships.
+/// The configured controller endpoint, or the one in Kafka's sample `server.properties`.
 fn controller_endpoint(options: &ControllerOptions) -> BrokerEndpoint {
     options.controller_endpoint.clone().unwrap_or_else(|| BrokerEndpoint {
         name: "CONTROLLER".to_owned(),
@@ -183,7 +182,7 @@ impl Controller {
         })
     }
 
-    /// Who leads the quorum, and every change of it.
+    /// Subscribes to the quorum leader.
     #[must_use]
     pub fn leader(&self) -> tokio::sync::watch::Receiver<Leader> {
         self.shared.leader.subscribe()

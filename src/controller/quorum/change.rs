@@ -1,6 +1,5 @@
-//! Changes of the set of voters, one at a time (KIP-853): a voter is added once it has the log, removed by its id and
-//! directory, updated when it listens elsewhere. Two sets that follow each other differ by one voter at most, so that
-//! every majority of the one meets every majority of the other.
+//! Voter set changes (KIP-853): adding a caught-up voter, removing one by id and directory id, and updating endpoints.
+//! Consecutive sets differ by at most one voter, so their majorities always overlap.
 
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression, ControlType};
@@ -16,28 +15,28 @@ use super::{CallFailure, Quorum};
 /// The versions of `kraft.version` that this node supports.
 pub(super) const KRAFT_VERSIONS: (i16, i16) = (0, 1);
 
-/// A voter that has not fetched for so many fetch timeouts may give its place to another directory of its node.
+/// After this many fetch timeouts without a fetch, a voter may be replaced by another directory of the same node.
 const SILENT_FETCH_TIMEOUTS: i64 = 5;
 
-/// What is asked of the set of voters.
+/// A requested change of the voter set.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum VoterChangeRequest {
     /// AddRaftVoter (80).
     Add {
         voter: Voter,
-        /// Given up after so long.
+        /// How long the leader tries before it fails the request.
         timeout_ms: i64,
-        /// Answered when the change is agreed on; else when the leader has written it down.
+        /// Whether to respond after the commit rather than after the leader's append.
         ack_when_committed: bool,
     },
     /// RemoveRaftVoter (81).
     Remove { key: ReplicaKey },
 }
 
-/// A change under way.
+/// The change in progress.
 #[derive(Debug)]
 pub(super) struct Change {
-    /// Who waits for it; nobody where it was answered already.
+    /// The waiting request; `None` if the response was already sent.
     token: Option<u64>,
     kind: Kind,
     stage: Stage,
@@ -52,9 +51,9 @@ enum Kind {
 
 #[derive(Debug)]
 enum Stage {
-    /// The new voter is asked what it supports.
+    /// Waiting for the new voter's ApiVersions response.
     CheckingVersions { voter: Voter, ack_when_committed: bool },
-    /// The record ends before this offset, and waits for a majority.
+    /// Waiting for the high watermark to reach `end_offset`.
     Committing { end_offset: Offset },
 }
 
@@ -64,10 +63,10 @@ impl Change {
     }
 }
 
-/// Why a change is refused.
+/// The error for a rejected change.
 type Refused = (ErrorCode, String);
 
-/// Why a node whose controller listener does not answer is not added, and what to do.
+/// The error message for a new voter whose controller listener does not respond.
 fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
     let id = voter.key.id;
     let address = voter.endpoints.first().map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
@@ -82,7 +81,7 @@ fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
 }
 
 impl<L: QuorumLog> Quorum<L> {
-    /// A change of the voters is asked for; the answer comes with `token`.
+    /// Handles AddRaftVoter or RemoveRaftVoter. The response is output with `token`.
     pub fn change_voters(
         &mut self,
         now_ms: i64,
@@ -108,7 +107,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.tick(now_ms)
     }
 
-    /// What has to hold before any change.
+    /// The preconditions of every change.
     fn check_change(&self) -> Result<(), Refused> {
         let Role::Leader(leader_state) = &self.role else {
             return Err((ErrorCode::NotLeaderOrFollower, "This node is not the quorum leader.".to_owned()));
@@ -166,7 +165,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Those who stay must be able to go on without the one that leaves.
+    /// The remaining voters must have a caught-up majority.
     fn check_remaining_voters(&self, now_ms: i64, rest: &VoterSet) -> Result<(), Refused> {
         let has_log =
             |voter: &&Voter| voter.key.matches(&self.local) || self.is_caught_up(now_ms, &voter.key);
@@ -183,7 +182,7 @@ impl<L: QuorumLog> Quorum<L> {
 
     fn is_caught_up(&self, now_ms: i64, key: &ReplicaKey) -> bool {
         let Role::Leader(leader_state) = &self.role else { return false };
-        // Of one that has been silent for longer nobody knows whether it still has its directory.
+        // A replica that has been silent for longer may have lost its directory.
         let silent_ms_max = 2 * self.settings.fetch_timeout_ms;
         leader_state.replicas.get(key).is_some_and(|progress| {
             progress.last_caught_up_ms >= 0 && now_ms - progress.last_fetch_ms < silent_ms_max
@@ -196,7 +195,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Writes the new set down. It counts from now on, for its own record too.
+    /// Appends the new voter set. It takes effect immediately, including for the commit of its own record.
     fn write_voters(
         &mut self,
         now_ms: i64,
@@ -235,7 +234,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// A call to `target` has failed. If that is the voter to be added, the change ends at once, as in Kafka.
+    /// If `target` is the voter being added, fails the change immediately, as Kafka does.
     pub(super) fn handle_new_voter_failure(&mut self, target: i32, failure: CallFailure) {
         let Role::Leader(leader_state) = &mut self.role else { return };
         let message = match &leader_state.change {
@@ -251,7 +250,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// The voter to be added says what it supports.
+    /// Adds the new voter if it supports the quorum's `kraft.version`.
     pub(super) fn handle_api_versions_response(
         &mut self,
         now_ms: i64,
@@ -291,7 +290,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// The high watermark has moved: a change that it has passed is done.
+    /// Completes the pending change if the high watermark has passed it.
     pub(super) fn change_committed(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let high_watermark = self.high_watermark.unwrap_or(Offset::UNKNOWN);
         let leads_on = self.membership.voters().contains(&self.local);
@@ -305,7 +304,7 @@ impl<L: QuorumLog> Quorum<L> {
             self.respond_to_change(&change, ErrorCode::None, None);
         }
         if !leads_on && settled {
-            // It has led its own removal to the end.
+            // The leader's own removal is committed.
             self.become_resigned(now_ms);
         }
         Ok(())
@@ -351,9 +350,9 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Whether `key`, which does not vote, may come to vote by saying that it is its node's voter: a directory that never
-    /// voted, in the place of one that has been silent for long. First that one is removed, then, asked again, the new
-    /// one is added: sets of voters that follow each other differ by one.
+    /// Whether the non-voter `key` may become its node's voter: its directory has never voted, and the node's old
+    /// directory has long been silent. One UpdateRaftVoter request removes the old voter and the next adds the new one,
+    /// so that consecutive sets differ by one.
     fn may_replace_voter(&self, now_ms: i64, key: &ReplicaKey) -> bool {
         let Role::Leader(leader_state) = &self.role else { return false };
         let is_new = !key.directory_id.is_zero() && !self.membership.has_known(key);

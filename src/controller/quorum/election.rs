@@ -1,4 +1,4 @@
-//! Elections: who may ask for votes, who gets one, and how a node moves between the roles that lead to office.
+//! Quorum leader election: pre-votes, votes, and the transitions between roles.
 
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
@@ -9,11 +9,10 @@ use super::role::{Ballot, FollowerState, Role};
 use super::voters::{Endpoint, ReplicaKey};
 use super::{CallFailure, Quorum};
 
-/// How often a node that has no vote yet looks for the other voters.
+/// How often a node that may not vote yet polls the other voters.
 const DISCOVERY_BACKOFF_MS: i64 = 100;
 
 impl<L: QuorumLog> Quorum<L> {
-    /// Answers a request for a vote.
     pub(super) fn handle_vote_request(&mut self, now_ms: i64, vote: &Vote) -> Result<Response, LogFailure> {
         if vote.epoch < self.state.epoch {
             self.meet(now_ms, vote)?;
@@ -33,15 +32,15 @@ impl<L: QuorumLog> Quorum<L> {
         if granted && !vote.pre_vote && self.state.voted.is_none() {
             self.state.voted = Some(vote.candidate);
             self.store()?;
-            // Whoever has just given its vote does not stand before the other has had its time.
+            // After granting a vote, give the candidate a full timeout before competing with it.
             let election_deadline_ms = now_ms + self.random_election_timeout();
             self.change_role(Role::Unattached { election_deadline_ms });
         }
         Ok(self.vote_response(ErrorCode::None, granted))
     }
 
-    /// Whether a node that is no voter here speaks of a later epoch while all is well. A voter that was added since, and
-    /// is one already elsewhere, is heard once this node hears no leader any more.
+    /// Whether a non-voter claims a higher epoch while this node has a live leader. A voter that was added without this
+    /// node's knowledge is accepted once the leader is lost.
     fn is_unknown_voter(&self, id: i32, epoch: LeaderEpoch) -> bool {
         let hears_leader = match &self.role {
             Role::Leader(_) => true,
@@ -59,7 +58,7 @@ impl<L: QuorumLog> Quorum<L> {
         let is_current = vote.last >= self.last();
         if vote.pre_vote {
             return match &self.role {
-                // Whoever hears from its leader needs no election.
+                // A follower with a live leader rejects pre-votes.
                 Role::Follower(following) => is_current && !following.has_fetched,
                 Role::Leader(_) => false,
                 _ => is_current,
@@ -74,13 +73,13 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Where this node's log ends.
+    /// The last epoch and end offset of this node's log.
     pub(super) fn last(&self) -> EpochEnd {
         EpochEnd { epoch: self.log.last_epoch(), end_offset: self.log.end_offset() }
     }
 
-    /// A voter with an empty log, met while this node has an empty one and no vote. Once it has met all of them the
-    /// cluster is new, and it may vote.
+    /// Records a voter with an empty log while this node's log is also empty. If all voters have empty logs, the
+    /// cluster is new and this node may vote.
     fn meet(&mut self, now_ms: i64, vote: &Vote) -> Result<(), LogFailure> {
         let empty = EpochEnd { epoch: LeaderEpoch(0), end_offset: Offset::ZERO };
         let is_new = self.may_form_cluster && vote.last == empty && self.last() == empty;
@@ -92,14 +91,13 @@ impl<L: QuorumLog> Quorum<L> {
             self.log.allow_vote()?;
             self.may_vote = true;
             if let Role::Unattached { election_deadline_ms } = &mut self.role {
-                // All that start together have their turn at different times.
+                // Jitter, so that nodes started together do not all become candidates at once.
                 *election_deadline_ms = now_ms + self.random.below(self.settings.election_timeout_ms / 2);
             }
         }
         Ok(())
     }
 
-    /// What came of asking for a vote.
     pub(super) fn handle_vote_response(
         &mut self,
         now_ms: i64,
@@ -114,7 +112,7 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         if let Role::Unattached { .. } = self.role {
-            // A node without a vote looks again after a while.
+            // A node that may not vote yet polls again later.
             self.calls.back_off(target, now_ms + DISCOVERY_BACKOFF_MS);
             return Ok(());
         }
@@ -131,7 +129,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Moves on if the ballot is decided.
+    /// Changes the role if the election is won or lost.
     fn count(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let voters = self.membership.voters();
         let (majority, all) = (voters.majority(), voters.len());
@@ -162,7 +160,6 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// The leader says that it leads.
     pub(super) fn handle_begin_epoch_request(
         &mut self,
         now_ms: i64,
@@ -183,7 +180,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(Response::BeginEpoch { error, leadership: self.leadership() })
     }
 
-    /// The leader says that it leads no more: whoever has most of the log stands first.
+    /// Schedules an election. The preferred successor, which has the longest log, starts first.
     pub(super) fn handle_end_epoch_request(
         &mut self,
         now_ms: i64,
@@ -212,13 +209,13 @@ impl<L: QuorumLog> Quorum<L> {
             && following.leader_id == end.leader_id
         {
             following.fetch_deadline_ms = following.fetch_deadline_ms.min(now_ms + wait_ms);
-            // It does not answer any more, so it stands in nobody's way.
+            // The leader has resigned, so pre-votes may be granted.
             following.has_fetched = false;
         }
         Ok(Response::EndEpoch { error: ErrorCode::None, leadership: self.leadership() })
     }
 
-    /// Takes note of an epoch, and of its leader, that another node knows of.
+    /// Updates the epoch and leader from another node's message.
     pub(super) fn learn(&mut self, now_ms: i64, leadership: &Leadership) -> Result<(), LogFailure> {
         if leadership.epoch < self.state.epoch {
             return Ok(());
@@ -228,7 +225,7 @@ impl<L: QuorumLog> Quorum<L> {
         if let (Some(leader), Some(endpoint)) = (leader, endpoint) {
             let is_known = match &self.role {
                 Role::Follower(_) | Role::Leader(_) | Role::Resigned { .. } => true,
-                // It lost sight of that leader, and only the leader itself can bring it back.
+                // This node lost contact with that leader, so another node's report must not cancel the pre-vote.
                 Role::Prospective { lost, .. } => lost.is_some() && self.state.leader_id == Some(leader),
                 _ => false,
             };
@@ -241,15 +238,14 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Nothing came back from a node.
     pub(super) fn handle_call_failure(&mut self, now_ms: i64, target: i32, failure: CallFailure) {
         self.handle_new_voter_failure(target, failure);
         if let Role::Follower(following) = &mut self.role
             && following.leader_id == target
             && failure == CallFailure::Refused
         {
-            // The leader's process is gone: no need to wait for a timeout. Whoever can still reach it refuses the
-            // pre-vote, so this costs nothing where it is wrong.
+            // The leader's process is gone, so skip the fetch timeout. If that is wrong, voters that still reach the
+            // leader reject the pre-vote and no harm is done.
             let soon_ms = now_ms + self.random.below(self.settings.election_timeout_ms / 4);
             following.fetch_deadline_ms = following.fetch_deadline_ms.min(soon_ms);
             following.has_fetched = false;
@@ -273,7 +269,7 @@ impl<L: QuorumLog> Quorum<L> {
             && self.last().end_offset == Offset::ZERO
         {
             if election_deadline_ms <= now_ms && self.is_only_voter() {
-                // There is nobody to meet, and whoever leads already would have said so by now.
+                // There are no other voters to wait for, and an existing leader would have announced itself by now.
                 self.log.allow_vote()?;
                 self.may_vote = true;
                 return self.become_prospective(now_ms, None);
@@ -348,9 +344,9 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Nobody is known to lead in `epoch`, which is not below the one known.
+    /// Moves to `epoch` without a known leader. The epoch must not be below the current one.
     pub(super) fn become_unattached(&mut self, now_ms: i64, epoch: LeaderEpoch) -> Result<(), LogFailure> {
-        // A turn that has been waited for is not lost to every stranger with a higher epoch.
+        // Keep a pending deadline, so that repeated epoch bumps cannot postpone this node's election forever.
         let election_deadline_ms = match &self.role {
             Role::Unattached { election_deadline_ms }
             | Role::Prospective { election_deadline_ms, .. }
@@ -375,7 +371,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.tick_ballot(now_ms)
     }
 
-    /// It would not be elected, or nobody says so: it goes back to what it was.
+    /// The pre-vote was lost or timed out: returns to the previous leader, or to Unattached.
     fn abandon_pre_vote(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let lost = match &mut self.role {
             Role::Prospective { lost, .. } => lost.take(),
@@ -394,7 +390,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// A follower whose leader is silent.
+    /// Handles a follower's fetch timeout.
     pub(super) fn lose_leader(&mut self, now_ms: i64, endpoint: Endpoint) -> Result<(), LogFailure> {
         if self.may_stand() {
             return self.become_prospective(now_ms, Some(endpoint));
@@ -443,7 +439,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// The voters by what they have of the log, most first: they should stand in that order.
+    /// Resigns, listing the other voters by log end offset as the preferred successors.
     pub(super) fn become_resigned(&mut self, now_ms: i64) {
         let preferred: Vec<ReplicaKey> = match &self.role {
             Role::Leader(leader_state) => {
@@ -456,8 +452,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.change_role(Role::Resigned { election_deadline_ms, preferred, unacknowledged });
     }
 
-    /// Answers that belong to what the node was do not matter any more; who waits for its decisions hears that it
-    /// decides nothing now.
+    /// Discards the previous role's in-flight requests and, on a leader, fails the requests that wait for it.
     pub(super) fn change_role(&mut self, role: Role) {
         self.calls.forget();
         if let Role::Leader(leader_state) = std::mem::replace(&mut self.role, role) {

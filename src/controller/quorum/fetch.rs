@@ -1,4 +1,5 @@
-//! Fetches of the metadata log, as the leader answers them: records, where the logs part, or a snapshot.
+//! Fetch and FetchSnapshot on the leader, which responds with records, a diverging epoch or a snapshot; and leader
+//! discovery.
 
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
@@ -10,7 +11,7 @@ use super::message::{Content, Fetch, FetchSnapshot, Fetched, Request, Response, 
 use super::role::Role;
 
 impl<L: QuorumLog> Quorum<L> {
-    /// Answers a fetch, now or when there is something new.
+    /// Responds immediately, or delays the fetch until there are new records or a new high watermark.
     pub(super) fn handle_fetch_request(
         &mut self,
         now_ms: i64,
@@ -30,7 +31,7 @@ impl<L: QuorumLog> Quorum<L> {
         if fetch.replica.id >= 0 && matches!(fetched.content, Content::Records(_)) {
             self.note_progress(now_ms, fetch.replica, fetch.offset)?;
         }
-        // Noting may have ended the term: a voter's removal counts with the last copy.
+        // Recording progress may have committed the leader's own removal and ended its term.
         let nothing_new = fetch.offset >= self.log.end_offset() && !is_behind;
         if nothing_new
             && fetch.wait_ms_max > 0
@@ -45,7 +46,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Why a request that only the leader of `epoch` may answer is refused.
+    /// The error for a request that requires this node to be the leader of `epoch`.
     pub(super) fn not_leading_in(&self, epoch: LeaderEpoch) -> Option<ErrorCode> {
         if epoch.0 >= 0 && epoch < self.state.epoch {
             return Some(ErrorCode::FencedLeaderEpoch);
@@ -70,14 +71,14 @@ impl<L: QuorumLog> Quorum<L> {
         })
     }
 
-    /// `None` where a log that ends at `offset` with a record of `epoch` is a part of this one.
+    /// `None` if a log that ends at `offset` with a record of `epoch` is a prefix of this one.
     fn find_divergence(&self, offset: Offset, epoch: LeaderEpoch) -> Option<Content> {
         let start_offset = self.log.start_offset();
         if start_offset == Offset::ZERO && offset == start_offset {
             return None;
         }
         let end = self.log.epoch_end(epoch);
-        // What both have in common, if anything, is in the snapshot: nothing of this log goes on from there.
+        // Any common prefix ends inside the snapshot, so the replica cannot continue from this log.
         let is_before =
             offset < start_offset || end.epoch > epoch || (offset == start_offset && end.epoch != epoch);
         if is_before && let Some(snapshot) = self.log.latest_snapshot() {
@@ -86,7 +87,6 @@ impl<L: QuorumLog> Quorum<L> {
         (end.epoch != epoch || end.end_offset < offset).then_some(Content::Diverging(end))
     }
 
-    /// Answers a fetch of a part of a snapshot.
     pub(super) fn handle_fetch_snapshot_request(
         &mut self,
         now_ms: i64,
@@ -101,7 +101,7 @@ impl<L: QuorumLog> Quorum<L> {
         if fetch.position > part.size {
             return Ok(self.no_snapshot(ErrorCode::PositionOutOfRange, fetch.snapshot));
         }
-        // Whoever fetches a snapshot is alive, however long that takes.
+        // A replica that is fetching a snapshot is alive, however long that takes.
         let known = match &self.role {
             Role::Leader(leader_state) => {
                 leader_state.progress(&fetch.replica).map(|progress| progress.offset)
@@ -132,7 +132,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Asks one of those who may know who leads.
+    /// Sends a fetch to a random voter or bootstrap server to find the leader.
     pub(super) fn discover_leader(&mut self, now_ms: i64) {
         let voters = self.other_voters();
         let targets: Vec<(i32, super::Endpoint)> = if voters.is_empty() {
@@ -148,7 +148,7 @@ impl<L: QuorumLog> Quorum<L> {
         };
         let count = i64::try_from(targets.len()).unwrap_or(0);
         let Ok(drawn) = usize::try_from(self.random.below(count)) else { return };
-        // One at a time: whoever is asked first most likely knows.
+        // One at a time, because the first node probably knows the leader.
         let is_asking = targets.iter().any(|(id, _)| self.calls.is_open(*id));
         if let Some((target, endpoint)) = targets.into_iter().nth(drawn).filter(|_| !is_asking) {
             let request = Request::Fetch(self.next_fetch(0));
@@ -156,7 +156,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// The fetch that goes on where the log ends.
+    /// A fetch from this node's log end offset.
     pub(super) fn next_fetch(&self, wait_ms_max: i64) -> Fetch {
         Fetch {
             replica: self.local,

@@ -1,5 +1,5 @@
-//! The follower: it fetches, cuts off what its leader does not have, and takes snapshots where the leader's log begins
-//! later than its own ends.
+//! The follower: it fetches from the leader, truncates a diverging log, and fetches a snapshot if its log ends before
+//! the leader's starts.
 
 use bytes::Bytes;
 use klamm_protocol::ErrorCode;
@@ -11,10 +11,10 @@ use super::message::{AddVoter, Content, EpochEnd, FetchSnapshot, Fetched, Leader
 use super::role::Role;
 use super::voters::Voter;
 
-/// How often a leader is told of endpoints that it does not have in its set of voters.
+/// The interval between UpdateRaftVoter or AddRaftVoter requests.
 const UPDATE_EVERY_MS: i64 = 3_000;
 
-/// A part of a snapshot, as it came.
+/// A snapshot chunk from a FetchSnapshot response.
 #[derive(Debug)]
 pub(super) struct Part {
     pub error: ErrorCode,
@@ -29,7 +29,7 @@ impl<L: QuorumLog> Quorum<L> {
         let (leader_id, endpoint) = (following.leader_id, following.endpoint.clone());
         if following.fetch_deadline_ms <= now_ms {
             self.lose_leader(now_ms, endpoint)?;
-            // What comes next is due now.
+            // Run the new role's timers immediately.
             return if matches!(self.role, Role::Follower(_)) { Ok(()) } else { self.tick(now_ms) };
         }
         let download = following.download;
@@ -51,9 +51,9 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// A voter that listens elsewhere than its leader knows says so, between two fetches; so does one whose directory was
-    /// lost, and that has everything again: its leader gives it its place back. One that never voted asks for its vote,
-    /// where it was told to (`controller.quorum.auto.join.enable`).
+    /// The voter request to send between two fetches, if any. UpdateRaftVoter reports changed endpoints, or reclaims
+    /// the node's place after it lost its directory and caught up again. AddRaftVoter joins the quorum if
+    /// `controller.quorum.auto.join.enable` is set.
     fn voter_request_due(&mut self, now_ms: i64) -> Option<Request> {
         if self.membership.kraft_version() < 1 || self.endpoints.is_empty() {
             return None;
@@ -98,7 +98,7 @@ impl<L: QuorumLog> Quorum<L> {
         })
     }
 
-    /// What came of a fetch.
+    /// Handles a Fetch response.
     pub(super) fn fetched(&mut self, now_ms: i64, target: i32, fetched: Fetched) -> Result<(), LogFailure> {
         self.learn(now_ms, &fetched.leadership)?;
         if fetched.error != ErrorCode::None || fetched.leadership.epoch != self.state.epoch {
@@ -128,7 +128,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Appends what the leader sent; false where it could not be taken.
+    /// Appends fetched records. Returns `false` if they are corrupt.
     fn append_fetched(&mut self, now_ms: i64, target: i32, records: &Bytes) -> Result<bool, LogFailure> {
         if records.is_empty() {
             return Ok(true);
@@ -141,8 +141,8 @@ impl<L: QuorumLog> Quorum<L> {
                 Ok(true)
             }
             Err(AppendRefused::Damaged(_)) => {
-                // Asked for again; what is damaged on the leader's disk is damaged then as well, and the leader is
-                // told by the fetches that do not get on.
+                // Fetch again. If the leader's own copy is corrupt this repeats, and the leader sees that the fetch
+                // offset does not advance.
                 self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
                 Ok(false)
             }
@@ -162,7 +162,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Cuts off what the leader does not have: everything behind the end of the last epoch that both know.
+    /// Truncates the log to the end of the last epoch that it shares with the leader.
     fn truncate_to_divergence(&mut self, leaders: EpochEnd) -> Result<(), LogFailure> {
         let own = self.log.epoch_end(leaders.epoch);
         let shared =
@@ -197,7 +197,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
         if part.error != ErrorCode::None || part.position != asked.position || asked.epoch != self.state.epoch
         {
-            // It may have been replaced by a newer one: the next fetch says.
+            // The snapshot may have been superseded; the next fetch finds out.
             following.download = None;
             self.calls.back_off(target, now_ms + self.settings.retry_backoff_ms);
             return Ok(());

@@ -1,5 +1,4 @@
-//! The leader: what it knows of each replica, what a majority has, whether it still has one behind it, and the fetches
-//! that wait for something new.
+//! The quorum leader: replica progress, the high watermark, check-quorum, and delayed fetches.
 
 use std::collections::BTreeMap;
 
@@ -16,43 +15,42 @@ use super::message::{BeginEpoch, Fetch, Fetched, Leadership, Request, Response};
 use super::role::{Role, agreed};
 use super::voters::{ReplicaKey, Voter, VoterSet};
 
-/// An observer that has not fetched for so long is forgotten.
+/// An observer is forgotten after this long without a fetch.
 const OBSERVER_SESSION_MS: i64 = 300_000;
 
-/// A leader without a majority for so many halves of the fetch timeout resigns (KAFKA-15489).
+/// A leader resigns if no majority fetches within 1.5 fetch timeouts (KAFKA-15489).
 const CHECK_QUORUM_HALVES: i64 = 3;
 
-/// What a leader knows of one replica.
+/// The leader's view of one replica.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReplicaProgress {
     pub key: ReplicaKey,
-    /// Where its log ends, as far as it has said.
+    /// The log end offset that it last reported.
     pub offset: Offset,
-    /// When it fetched last.
     pub last_fetch_ms: i64,
-    /// When it had last everything that the leader had.
+    /// When it last reached the leader's log end offset.
     pub last_caught_up_ms: i64,
 }
 
-/// A term of office.
+/// The leader's state for one epoch.
 #[derive(Debug)]
 pub(super) struct LeaderState {
-    /// Where the term began in the log.
+    /// The offset of the epoch's first record.
     pub epoch_start: Offset,
     pub began_ms: i64,
     pub replicas: BTreeMap<ReplicaKey, ReplicaProgress>,
-    /// When each voter was told last that the term has begun.
+    /// When each voter was last sent BeginQuorumEpoch.
     pub notified_ms: BTreeMap<i32, i64>,
-    /// Until then a majority must have fetched.
+    /// A majority must fetch before this time.
     pub quorum_deadline_ms: i64,
     pub heard: std::collections::BTreeSet<i32>,
     pub delayed: Vec<DelayedFetch>,
     pub change: Option<Change>,
-    /// When a voter is to be told again.
+    /// When the next BeginQuorumEpoch is due.
     pub notify_due_ms: i64,
 }
 
-/// A fetch that waits for something new.
+/// A fetch that waits for new records or a new high watermark.
 #[derive(Debug)]
 pub(super) struct DelayedFetch {
     pub token: u64,
@@ -68,13 +66,13 @@ impl LeaderState {
         due.min(self.quorum_deadline_ms).min(self.notify_due_ms.max(now_ms + 1))
     }
 
-    /// How far a voter's log goes, as far as it has said.
+    /// The progress that a voter reported most recently.
     pub(super) fn progress(&self, voter: &ReplicaKey) -> Option<&ReplicaProgress> {
         let known = self.replicas.values().filter(|progress| voter.matches(&progress.key));
         known.max_by_key(|progress| progress.last_fetch_ms)
     }
 
-    /// The other voters, those with most of the log first.
+    /// The other voters, by descending log end offset.
     pub(super) fn voters_by_progress(&self, voters: &VoterSet, local: &ReplicaKey) -> Vec<ReplicaKey> {
         let mut keys: Vec<ReplicaKey> =
             voters.iter().map(|voter| voter.key).filter(|key| key.id != local.id).collect();
@@ -86,7 +84,7 @@ impl LeaderState {
 }
 
 impl<L: QuorumLog> Quorum<L> {
-    /// Takes office: the term begins with a record of its own, before which nothing of it counts.
+    /// Starts the epoch with a LeaderChange record, which must be committed before the high watermark advances.
     pub(super) fn become_leader(&mut self, now_ms: i64, granting: &[i32]) -> Result<(), LogFailure> {
         let epoch_start = self.log.end_offset();
         self.state.leader_id = Some(self.local.id);
@@ -111,9 +109,9 @@ impl<L: QuorumLog> Quorum<L> {
         self.settings.fetch_timeout_ms * CHECK_QUORUM_HALVES / 2
     }
 
-    /// LeaderChange; and, where the voters do not stand in the log yet, the quorum's version and its voters.
+    /// LeaderChange, followed by `kraft.version` and the voters if those are not in the log yet.
     fn first_batch(&mut self, now_ms: i64, granting: &[i32]) -> Result<Vec<u8>, LogFailure> {
-        // Kafka 4.3 knows a version with directory ids, and neither writes nor reads it.
+        // Kafka 4.3 defines a version with directory ids, but neither writes nor reads it.
         let voter = |voter_id: i32| LeaderVoter { voter_id, ..LeaderVoter::default() };
         let change = LeaderChangeMessage {
             leader_id: self.local.id,
@@ -131,8 +129,7 @@ impl<L: QuorumLog> Quorum<L> {
         batch.build().map(|bytes| bytes.to_vec()).map_err(|error| LogFailure(error.to_string()))
     }
 
-    /// The voters of a new cluster, with the directories they were met with; or those of the snapshot that a new
-    /// directory begins with.
+    /// The voters of a new cluster, with the directory ids they reported, or those of the bootstrap snapshot.
     fn initial_voters(&self) -> Option<VoterSet> {
         let voters = self.membership.voters();
         match self.membership.voters_offset() {
@@ -151,7 +148,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Appends, syncs, and counts itself.
+    /// Appends and flushes, then updates the high watermark and completes delayed fetches.
     pub(super) fn append_and_flush(&mut self, now_ms: i64, batches: &[u8]) -> Result<(), LogFailure> {
         let from = self.log.end_offset();
         self.log.append_as_leader(batches, self.state.epoch)?;
@@ -184,7 +181,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Tells the voters that have not fetched lately who leads.
+    /// Sends BeginQuorumEpoch to the voters that have not fetched recently.
     fn send_begin_epoch(&mut self, now_ms: i64) {
         let every_ms = (self.settings.fetch_timeout_ms / 2).max(1);
         let (local, epoch) = (self.local, self.state.epoch);
@@ -229,7 +226,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// A replica says where its log ends.
+    /// Records a replica's log end offset.
     pub(super) fn note_progress(
         &mut self,
         now_ms: i64,
@@ -248,7 +245,7 @@ impl<L: QuorumLog> Quorum<L> {
             last_fetch_ms: now_ms,
             last_caught_up_ms: -1,
         });
-        // A request that was overtaken by a later one says nothing new; but one that lost its tail says so.
+        // The offset may decrease: the replica may have lost the tail of its log.
         progress.offset = offset;
         progress.last_fetch_ms = now_ms;
         if offset >= end_offset {
@@ -264,8 +261,8 @@ impl<L: QuorumLog> Quorum<L> {
         self.update_high_watermark(now_ms)
     }
 
-    /// Raises the high watermark to what a majority has, once that is beyond the begin of this term: records of older
-    /// terms count with the first one of this (Raft §5.4.2).
+    /// Advances the high watermark to the offset that a majority has, once that is past the start of this epoch.
+    /// Records of earlier epochs are committed with the first record of this one (Raft §5.4.2).
     pub(super) fn update_high_watermark(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let Role::Leader(leader_state) = &self.role else { return Ok(()) };
         let voters = self.membership.voters();
@@ -287,7 +284,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.change_committed(now_ms)
     }
 
-    /// Answers the fetches for which there is something new, or whose time is over.
+    /// Completes the delayed fetches that have new data or have timed out.
     pub(super) fn wake_fetches(&mut self, now_ms: i64, all: bool) -> Result<(), LogFailure> {
         let (end_offset, high_watermark) = (self.log.end_offset(), self.high_watermark);
         let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
@@ -309,7 +306,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// Whoever waits is told that this node leads no more.
+    /// Fails the delayed fetches and the pending voter change with NOT_LEADER_OR_FOLLOWER.
     pub(super) fn close_leader_state(&mut self, leader_state: LeaderState) {
         let leadership = self.leadership();
         for delayed in leader_state.delayed {
@@ -321,7 +318,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// What this leader knows of the replicas, itself included: voters, then observers. Empty where it does not lead.
+    /// The progress of all replicas, including the leader: voters first, then observers. Empty unless this node leads.
     #[must_use]
     pub fn replicas(&self, now_ms: i64) -> Vec<ReplicaProgress> {
         let Role::Leader(leader_state) = &self.role else { return Vec::new() };

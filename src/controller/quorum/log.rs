@@ -1,5 +1,5 @@
-//! The log that a quorum agrees on, as the quorum sees it. What acts on a directory stands behind it in the broker; the
-//! simulator puts a log in memory there that forgets what was not synced.
+//! The quorum's interface to the replicated log. The broker implements it on disk, and the simulator in memory, where a
+//! crash discards unflushed data.
 
 use bytes::Bytes;
 use klamm_types::{LeaderEpoch, Offset};
@@ -7,82 +7,76 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::message::{EpochEnd, SnapshotId};
 use super::voters::{Membership, ReplicaKey};
 
-/// The log failed: the node can take no further part.
+/// The log failed, so the node must leave the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct LogFailure(pub String);
 
-/// What a follower was sent and could not take.
+/// Why a follower could not append what it fetched.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendRefused {
-    /// Bytes that no leader writes: dropped, and asked for again.
+    /// Corrupt data, which is dropped and fetched again.
     #[error("the leader sent damaged records: {0}")]
     Damaged(String),
     #[error("{0}")]
     Failed(#[from] LogFailure),
 }
 
-/// What must outlive a crash besides the log (`quorum-state`).
+/// The persistent election state (`quorum-state`).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ElectionState {
-    /// The newest epoch this node has heard of.
+    /// The highest known epoch.
     pub epoch: LeaderEpoch,
-    /// Who leads in it, where that is known.
+    /// Its leader, if known.
     pub leader_id: Option<i32>,
-    /// Whom this node has voted for in it.
+    /// The candidate that this node voted for in it.
     pub voted: Option<ReplicaKey>,
 }
 
-/// A part of a snapshot.
+/// A snapshot chunk.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct SnapshotPart {
-    /// How long the whole is, in bytes.
+    /// The size of the whole snapshot in bytes.
     pub size: u64,
-    /// The bytes from the position asked for.
+    /// The bytes at the requested position.
     pub bytes: Bytes,
 }
 
-/// The metadata log of one node. Every method that returns has done what it says; `flush`, `store`, `install_snapshot`
-/// have it on disk.
+/// One node's metadata log. All methods are synchronous; `flush`, `store` and `install_snapshot` are also durable.
 pub trait QuorumLog {
-    /// Where the log begins; everything before is in a snapshot.
+    /// The log start offset. Everything before it is in a snapshot.
     fn start_offset(&self) -> Offset;
 
-    /// The offset that the next record gets.
     fn end_offset(&self) -> Offset;
 
-    /// The epoch of the last record, or of the snapshot that the log begins after.
+    /// The epoch of the last record, or of the snapshot if the log is empty.
     fn last_epoch(&self) -> LeaderEpoch;
 
-    /// The largest epoch in the log that is not above `epoch`, and where it ends. Where the log has none that small: the
-    /// epoch and end of the snapshot before it, or epoch 0 and its start.
+    /// The largest epoch in the log that is at most `epoch`, and its end offset. If there is none, the epoch and end of
+    /// the preceding snapshot, or epoch 0 and the log start offset.
     fn epoch_end(&self, epoch: LeaderEpoch) -> EpochEnd;
 
-    /// Appends whole batches, which get the next offsets and `epoch`.
+    /// Appends complete batches, assigning them offsets and `epoch`.
     fn append_as_leader(&mut self, batches: &[u8], epoch: LeaderEpoch) -> Result<(), LogFailure>;
 
-    /// Appends whole batches as the leader sent them; they begin at the end of the log.
-    ///
-    /// # Errors
-    /// [`AppendRefused::Damaged`] where they do not fit, and nothing was appended; [`AppendRefused::Failed`].
+    /// Appends the leader's batches unchanged. They must start at the log end offset; otherwise nothing is appended and
+    /// the error is [`AppendRefused::Damaged`].
     fn append_as_follower(&mut self, batches: &[u8]) -> Result<(), AppendRefused>;
 
-    /// Everything that was appended is on disk.
+    /// Makes all appends durable.
     fn flush(&mut self) -> Result<(), LogFailure>;
 
-    /// Cuts the log off at `end_offset`.
     fn truncate(&mut self, end_offset: Offset) -> Result<(), LogFailure>;
 
-    /// Whole batches from `from`, about `bytes_max` of them, at least one where there is one.
+    /// Reads about `bytes_max` bytes of complete batches, and at least one batch if there is any.
     fn read(&self, from: Offset, bytes_max: usize) -> Result<Bytes, LogFailure>;
 
-    /// Everything before this offset is agreed on. Never called with an offset beyond the end.
+    /// Marks everything before `offset` as committed. Never called with an offset beyond the log end.
     fn advance_high_watermark(&mut self, offset: Offset);
 
-    /// The newest snapshot.
     fn latest_snapshot(&self) -> Option<SnapshotId>;
 
-    /// A part of a snapshot; `None` where it is not there.
+    /// Reads a chunk; `None` if the snapshot does not exist.
     fn read_snapshot(
         &self,
         snapshot: SnapshotId,
@@ -90,24 +84,21 @@ pub trait QuorumLog {
         bytes_max: usize,
     ) -> Result<Option<SnapshotPart>, LogFailure>;
 
-    /// Puts a part of a snapshot that is being fetched at `position`; 0 begins it anew.
+    /// Writes a chunk of the snapshot being fetched. Position 0 starts a new file.
     fn write_snapshot(&mut self, snapshot: SnapshotId, position: u64, bytes: &[u8])
     -> Result<(), LogFailure>;
 
-    /// The fetched snapshot is whole: it is kept, the log is emptied and begins at its end. What the snapshot says of the
-    /// voters goes into `membership`.
-    ///
-    /// # Errors
-    /// [`AppendRefused::Damaged`] where it is no snapshot, and nothing has changed; [`AppendRefused::Failed`].
+    /// Installs the completely fetched snapshot, restarts the log at its end offset, and loads its voters into
+    /// `membership`. An invalid snapshot changes nothing and yields [`AppendRefused::Damaged`].
     fn install_snapshot(
         &mut self,
         snapshot: SnapshotId,
         membership: &mut Membership,
     ) -> Result<(), AppendRefused>;
 
-    /// Keeps the election's state.
+    /// Persists the election state.
     fn store(&mut self, state: &ElectionState, membership: &Membership) -> Result<(), LogFailure>;
 
-    /// Notes that this node may vote from now on.
+    /// Persists that this node may vote.
     fn allow_vote(&mut self) -> Result<(), LogFailure>;
 }

@@ -1,5 +1,5 @@
-//! What nodes of a quorum say to each other, without the frames: one request a kind, one answer a kind. `wire` turns
-//! them into Kafka's messages and back.
+//! The quorum's requests and responses, independent of the wire format. `wire` converts them to and from Kafka's
+//! messages.
 
 use bytes::Bytes;
 use klamm_protocol::ErrorCode;
@@ -7,16 +7,16 @@ use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::voters::{Endpoint, ReplicaKey, Voter};
 
-/// Names a snapshot: it holds everything before `end_offset`, the last of it written in `epoch`.
+/// Identifies a snapshot, which holds all records before `end_offset`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct SnapshotId {
     /// The first offset that it does not contain.
     pub end_offset: Offset,
-    /// The epoch of the record before that.
+    /// The epoch of its last record.
     pub epoch: LeaderEpoch,
 }
 
-/// Where an epoch ends in a log: the offset after its last record.
+/// An epoch and its end offset in a log.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct EpochEnd {
     pub epoch: LeaderEpoch,
@@ -24,24 +24,24 @@ pub struct EpochEnd {
     pub end_offset: Offset,
 }
 
-/// A request of one node to another.
+/// A request between quorum nodes.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Request {
-    /// Vote (52): may I lead, or would I be elected?
+    /// Vote (52): a vote or pre-vote.
     Vote(Vote),
-    /// BeginQuorumEpoch (53): I lead.
+    /// BeginQuorumEpoch (53): a new leader announces itself.
     BeginEpoch(BeginEpoch),
-    /// EndQuorumEpoch (54): I lead no more.
+    /// EndQuorumEpoch (54): the leader resigns.
     EndEpoch(EndEpoch),
     /// Fetch (1) of the metadata log.
     Fetch(Fetch),
     /// FetchSnapshot (59).
     FetchSnapshot(FetchSnapshot),
-    /// UpdateRaftVoter (82): a voter's own endpoints and versions, as they are now.
+    /// UpdateRaftVoter (82): a voter reports its current endpoints and versions.
     UpdateVoter(UpdateVoter),
-    /// AddRaftVoter (80): a node that does not vote asks for its own vote (KIP-1186).
+    /// AddRaftVoter (80): an observer adds itself as a voter (KIP-1186).
     AddVoter(AddVoter),
-    /// ApiVersions (18), to learn whether a voter to be added knows `kraft.version` 1.
+    /// ApiVersions (18): checks that a new voter supports `kraft.version` 1.
     ApiVersions,
 }
 
@@ -49,13 +49,13 @@ pub enum Request {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Vote {
     pub candidate: ReplicaKey,
-    /// Who is asked; its directory is unknown with static voters.
+    /// The recipient. Its directory id is unknown with static voters.
     pub voter: ReplicaKey,
     /// The candidate's epoch.
     pub epoch: LeaderEpoch,
-    /// Where the candidate's log ends.
+    /// The end of the candidate's log.
     pub last: EpochEnd,
-    /// It only asks whether it would be elected (KIP-996).
+    /// Whether this is a pre-vote (KIP-996).
     pub pre_vote: bool,
 }
 
@@ -65,7 +65,6 @@ pub struct BeginEpoch {
     pub leader_id: i32,
     pub epoch: LeaderEpoch,
     pub voter: ReplicaKey,
-    /// Where the leader listens.
     pub leader_endpoints: Vec<Endpoint>,
 }
 
@@ -74,28 +73,25 @@ pub struct BeginEpoch {
 pub struct EndEpoch {
     pub leader_id: i32,
     pub epoch: LeaderEpoch,
-    /// Who should stand first: the voters by what they have of the log.
+    /// The preferred successors, by descending log end offset.
     pub preferred: Vec<ReplicaKey>,
-    /// Where the leader listens.
     pub leader_endpoints: Vec<Endpoint>,
 }
 
 /// See [`Request::Fetch`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Fetch {
-    /// Who fetches; the id is -1 for a client that only reads.
+    /// The id is -1 for a client that only reads.
     pub replica: ReplicaKey,
-    /// The epoch it knows; -1 where it does not care.
+    /// The replica's current epoch; -1 skips the check.
     pub epoch: LeaderEpoch,
-    /// Where its log ends.
+    /// The replica's log end offset.
     pub offset: Offset,
     /// The epoch of its last record.
     pub last_fetched_epoch: LeaderEpoch,
-    /// The high watermark it knows; `i64::MAX` where it does not say (before version 18).
+    /// The replica's high watermark; `i64::MAX` before version 18, which does not send it.
     pub high_watermark: Offset,
-    /// How many bytes it takes at most.
     pub bytes_max: usize,
-    /// How long it waits for something new.
     pub wait_ms_max: i64,
 }
 
@@ -103,21 +99,19 @@ pub struct Fetch {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct FetchSnapshot {
     pub replica: ReplicaKey,
-    /// The epoch it knows.
+    /// The replica's current epoch.
     pub epoch: LeaderEpoch,
     pub snapshot: SnapshotId,
-    /// From which byte.
+    /// The byte position in the snapshot.
     pub position: u64,
-    /// How many bytes at most.
     pub bytes_max: usize,
 }
 
 /// See [`Request::UpdateVoter`].
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UpdateVoter {
-    /// The epoch the voter knows.
+    /// The voter's current epoch.
     pub epoch: LeaderEpoch,
-    /// The voter as it is now.
     pub voter: Voter,
 }
 
@@ -125,74 +119,69 @@ pub struct UpdateVoter {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AddVoter {
     pub voter: Voter,
-    /// Given up by the leader after so long.
+    /// How long the leader tries before it fails the request.
     pub timeout_ms: i64,
 }
 
-/// Who leads, as far as whoever answers knows.
+/// The current leader and epoch as known to the responding node.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Leadership {
-    /// The leader, where there is one.
     pub leader_id: Option<i32>,
     pub epoch: LeaderEpoch,
-    /// Where it listens, where that is known.
+    /// The leader's endpoint, if known.
     pub endpoint: Option<Endpoint>,
 }
 
-/// An answer to a [`Request`].
+/// The response to a [`Request`].
 #[derive(Clone, PartialEq, Debug)]
 pub enum Response {
     Vote {
-        /// NONE, or why nothing was decided.
+        /// The partition-level or top-level error.
         error: ErrorCode,
         leadership: Leadership,
         granted: bool,
     },
     BeginEpoch {
-        /// NONE, or why it was not taken.
+        /// The partition-level or top-level error.
         error: ErrorCode,
         leadership: Leadership,
     },
     EndEpoch {
-        /// NONE, or why it was not taken.
+        /// The partition-level or top-level error.
         error: ErrorCode,
         leadership: Leadership,
     },
     Fetch(Fetched),
     FetchSnapshot {
-        /// NONE, or why there is nothing.
         error: ErrorCode,
         leadership: Leadership,
         snapshot: SnapshotId,
-        /// How long it is as a whole, in bytes.
+        /// The size of the whole snapshot in bytes.
         size: u64,
-        /// Where `bytes` begin in it.
+        /// The position of `bytes` in the snapshot.
         position: u64,
-        /// A part of it.
         bytes: Bytes,
     },
     UpdateVoter {
-        /// NONE, or why it was not done.
+        /// The top-level error.
         error: ErrorCode,
         leadership: Leadership,
     },
-    /// To AddRaftVoter (80) and RemoveRaftVoter (81).
+    /// For AddRaftVoter (80) and RemoveRaftVoter (81).
     VoterChange {
-        /// NONE, or why it was not done.
+        /// The top-level error.
         error: ErrorCode,
         message: Option<String>,
     },
-    /// To ApiVersions: the range of `kraft.version` that the node supports.
+    /// The range of `kraft.version` that the node supports.
     ApiVersions {
-        /// NONE, or why there is no answer.
         error: ErrorCode,
-        /// Lowest and highest.
+        /// Minimum and maximum.
         kraft_versions: (i16, i16),
     },
 }
 
 impl Response {
-    /// NONE, or why it was not done.
     #[must_use]
     pub fn error(&self) -> ErrorCode {
         match self {
@@ -211,30 +200,27 @@ impl Response {
 /// See [`Response::Fetch`].
 #[derive(Clone, PartialEq, Debug)]
 pub struct Fetched {
-    /// NONE, or why there is nothing.
     pub error: ErrorCode,
     pub leadership: Leadership,
-    /// The leader's high watermark; -1 before it knows one.
+    /// The leader's high watermark; -1 if not yet known.
     pub high_watermark: Offset,
-    /// Where the leader's log begins.
     pub log_start_offset: Offset,
-    /// What comes of it.
     pub content: Content,
 }
 
-/// What a fetch is answered with.
+/// The payload of a Fetch response.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Content {
-    /// Whole batches from the offset asked for; none where nothing is new.
+    /// Complete batches from the fetch offset; empty if there is nothing new.
     Records(Bytes),
-    /// The logs part: whoever fetched cuts its own off at the end of that epoch, and asks again.
+    /// The logs diverge: the replica must truncate to the end of this epoch and fetch again.
     Diverging(EpochEnd),
-    /// The log no longer begins that early: this snapshot is to be fetched first.
+    /// The fetch offset is before the log start: the replica must fetch this snapshot first.
     Snapshot(SnapshotId),
 }
 
 impl Fetched {
-    /// An answer without records.
+    /// An error response.
     #[must_use]
     pub(super) fn refusing(error: ErrorCode, leadership: Leadership) -> Self {
         Self {
@@ -247,5 +233,5 @@ impl Fetched {
     }
 }
 
-/// A node without a directory id: static voters, and requests of old versions.
+/// The directory id of static voters and in old request versions.
 pub(super) const NO_DIRECTORY: Uuid = Uuid::ZERO;

@@ -1,14 +1,14 @@
-//! KRaft, the quorum that agrees on the metadata log (KIP-595), as a pure state machine: what arrives and what time it
-//! is goes in ([`Quorum::request`], [`Quorum::response`], [`Quorum::tick`]), what is to be sent comes out
-//! ([`Quorum::take_outputs`]). The log stands behind [`QuorumLog`].
+//! The KRaft quorum (KIP-595) as a pure state machine. Its inputs are messages and the time ([`Quorum::request`],
+//! [`Quorum::response`], [`Quorum::tick`]), its outputs are messages to send ([`Quorum::take_outputs`]), and it stores
+//! data through [`QuorumLog`].
 //!
-//! Pre-vote (KIP-996), check-quorum (KAFKA-15489), diverging epochs, snapshots (KIP-630), voters in the log with directory
-//! ids (KIP-853). Beyond Kafka: a node whose directory was made new as one of several voters has no vote until it has
-//! met every voter with an empty log, or has fetched to a leader's high watermark, so that a wiped voter cannot vote
-//! away what was agreed on (KAFKA-14077).
+//! It implements pre-vote (KIP-996), check-quorum (KAFKA-15489), diverging epochs, snapshots (KIP-630) and dynamic
+//! voters (KIP-853). Unlike in Kafka, a voter with a new directory may not vote until it has seen that all voters have
+//! empty logs, or has fetched up to a leader's high watermark. This keeps a wiped voter from electing a leader that
+//! lacks committed records (KAFKA-14077).
 //!
-//! Promised: at most one leader an epoch; what the high watermark has passed is never cut off; what a message depends on
-//! is on disk before the message is in the outputs.
+//! Guarantees: each epoch has at most one leader; records below the high watermark are never truncated; the state that
+//! a message depends on is durable before the message is output.
 
 mod change;
 mod election;
@@ -33,13 +33,13 @@ pub use message::{
 use role::{Calls, Role, SeededRandom};
 pub use voters::{Endpoint, Membership, ReplicaKey, Voter, VoterSet};
 
-/// How long things may take, in milliseconds, and what else a node of the quorum is told, by the names of Kafka's
-/// configuration.
+/// The quorum's timeouts and limits.
 #[derive(Clone, Copy, Debug)]
 pub struct QuorumSettings {
-    /// `controller.quorum.election.timeout.ms`: without a leader for so long, and up to as long again, a voter stands.
+    /// `controller.quorum.election.timeout.ms`: a voter without a leader starts an election after one to two times
+    /// this.
     pub election_timeout_ms: i64,
-    /// `controller.quorum.fetch.timeout.ms`: without an answer of the leader for so long it is taken for gone.
+    /// `controller.quorum.fetch.timeout.ms`: a follower considers the leader lost after this long without a response.
     pub fetch_timeout_ms: i64,
     /// `controller.quorum.election.backoff.max.ms`
     pub election_backoff_ms_max: i64,
@@ -47,13 +47,13 @@ pub struct QuorumSettings {
     pub request_timeout_ms: i64,
     /// `controller.quorum.retry.backoff.ms`
     pub retry_backoff_ms: i64,
-    /// How long a fetch waits at the leader for something new.
+    /// How long the leader may delay a fetch.
     pub fetch_wait_ms_max: i64,
     /// `controller.quorum.fetch.max.bytes`
     pub fetch_bytes_max: usize,
     /// `controller.quorum.fetch.snapshot.max.bytes`
     pub fetch_snapshot_bytes_max: usize,
-    /// `controller.quorum.auto.join.enable`: a controller that does not vote asks for its vote once it has the log.
+    /// `controller.quorum.auto.join.enable`: a controller adds itself as a voter once it has caught up.
     pub joins: bool,
 }
 
@@ -73,71 +73,66 @@ impl Default for QuorumSettings {
     }
 }
 
-/// What a node is started with.
 #[derive(Clone, Debug)]
 pub struct QuorumOptions {
     /// This node and its metadata directory.
     pub local: ReplicaKey,
-    /// Where it listens for the quorum; none for a broker.
+    /// This node's controller listeners; empty on a broker-only node.
     pub endpoints: Vec<Endpoint>,
-    /// Whom an observer asks for the leader where it knows no voters (`controller.quorum.bootstrap.servers`).
+    /// Where an observer that knows no voters looks for the leader (`controller.quorum.bootstrap.servers`).
     pub bootstrap: Vec<Endpoint>,
-    /// Who votes, as configured and as the log and its snapshot say.
+    /// The voters from the configuration, the snapshot and the log.
     pub membership: Membership,
-    /// What was on disk.
+    /// The state read from disk.
     pub state: ElectionState,
     /// Whether this node may vote already.
     pub may_vote: bool,
-    /// Timeouts.
     pub settings: QuorumSettings,
-    /// Decides the random part of the timeouts.
+    /// Seeds the jitter of timeouts.
     pub seed: u64,
 }
 
-/// Why a request has no answer.
+/// Why a request got no response.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CallFailure {
-    /// Nobody listens at that port of a machine that answers: the process is gone.
+    /// The connection was refused: the host is up, but the process is gone.
     Refused,
-    /// Lost on the way, or no answer in time.
+    /// A network error or a timeout.
     Lost,
 }
 
-/// Something to do for the owner of the state machine.
+/// An action for the owner of the state machine.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Output {
-    /// Send a request; its answer, or that there is none, comes to [`Quorum::response`] by this name.
+    /// Send a request, and pass its response or failure to [`Quorum::response`].
     Send {
-        /// The name.
+        /// Identifies the request.
         call: u64,
-        /// Node id, negative where only the endpoint is known.
+        /// The node id; negative if only the endpoint is known.
         target: i32,
-        /// Where.
         endpoint: Endpoint,
         request: Request,
     },
-    /// Answer the request that came with this token.
+    /// Respond to the request that arrived with this token.
     Answer {
         token: u64,
-        /// The answer.
+        /// The response to send.
         response: Response,
     },
 }
 
-/// What this node is, for whoever asks.
+/// A node's role, without its state.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum RoleName {
     /// Knows no leader.
     Unattached,
-    /// Asks whether it would be elected.
+    /// Running a pre-vote.
     Prospective,
-    /// Stands.
+    /// Running an election.
     Candidate,
-    /// Follows.
     Follower,
-    /// Leads.
     Leader,
-    /// Led until just now.
+    /// Was the leader of this epoch.
     Resigned,
 }
 
@@ -154,9 +149,9 @@ pub struct Quorum<L> {
     may_vote: bool,
     /// Whether it takes part in forming a new cluster while its log is empty.
     may_form_cluster: bool,
-    /// Another directory of this node has the vote that its configuration gives it, or had until just now.
+    /// This node is configured as a voter, but another of its directories holds that place or was just removed from it.
     reclaims_voter_id: bool,
-    /// Voters that came with an empty log while this node had no vote.
+    /// The voters seen with an empty log while this node could not vote.
     met: std::collections::BTreeMap<i32, ReplicaKey>,
     role: Role,
     high_watermark: Option<Offset>,
@@ -166,7 +161,8 @@ pub struct Quorum<L> {
 }
 
 impl<L: QuorumLog> Quorum<L> {
-    /// Takes its place again. A lone voter leads at once; a node that led waits until its old epoch is over.
+    /// Resumes from the stored state. The only voter becomes leader immediately; a former leader waits for its old
+    /// epoch to end.
     pub fn open(log: L, options: QuorumOptions, now_ms: i64) -> Result<Self, LogFailure> {
         let mut quorum = Self {
             log,
@@ -186,7 +182,7 @@ impl<L: QuorumLog> Quorum<L> {
             calls: Calls::default(),
             outputs: Vec::new(),
         };
-        // A log may hold records of an epoch whose election this node was not told of.
+        // The log may contain an epoch that is newer than the stored election state.
         if quorum.log.last_epoch() > quorum.state.epoch {
             quorum.state = ElectionState { epoch: quorum.log.last_epoch(), leader_id: None, voted: None };
             quorum.store()?;
@@ -205,7 +201,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(quorum)
     }
 
-    /// Another node's request; the answer comes with `token`, at once or later.
+    /// Handles another node's request. The response is output with `token`, immediately or later.
     pub fn request(&mut self, now_ms: i64, token: u64, request: Request) -> Result<(), LogFailure> {
         match request {
             Request::Vote(vote) => {
@@ -244,14 +240,14 @@ impl<L: QuorumLog> Quorum<L> {
         self.may_form_cluster = false;
     }
 
-    /// The answer to a request of this node, or that there is none.
+    /// Handles the response to, or the failure of, a request of this node.
     pub fn response(
         &mut self,
         now_ms: i64,
         call: u64,
         result: Result<Response, CallFailure>,
     ) -> Result<(), LogFailure> {
-        // Whatever the node was when it asked, it is something else now.
+        // The request has expired, or was sent in a previous role.
         let Some((target, open)) = self.calls.end(call) else { return Ok(()) };
         match result {
             Err(failure) => {
@@ -298,12 +294,12 @@ impl<L: QuorumLog> Quorum<L> {
             (Request::ApiVersions, Response::ApiVersions { error, kraft_versions }) => {
                 self.handle_api_versions_response(now_ms, target, error, kraft_versions)
             }
-            // An answer of another kind is no answer.
+            // Ignore a response of the wrong type.
             _ => Ok(()),
         }
     }
 
-    /// Does whatever is due by now.
+    /// Runs the timers that are due.
     pub fn tick(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         self.calls.expire(now_ms, self.settings.retry_backoff_ms);
         match &self.role {
@@ -315,7 +311,7 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// When [`Quorum::tick`] is to be called next, if nothing else happens before.
+    /// When [`Quorum::tick`] must be called next.
     #[must_use]
     pub fn deadline_ms(&self, now_ms: i64) -> i64 {
         let role = match &self.role {
@@ -331,13 +327,13 @@ impl<L: QuorumLog> Quorum<L> {
         self.calls.deadline_ms(now_ms).map_or(role, |calls| calls.min(role))
     }
 
-    /// What is to be done, in this order; nothing stays behind.
+    /// Drains the pending outputs, which must be handled in order.
     pub fn take_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.outputs)
     }
 
-    /// Appends whole batches as the leader; they count once the high watermark has passed them. Returns the offset
-    /// after them, or `None` where this node does not lead in `epoch`.
+    /// Appends complete batches, which are committed once the high watermark passes them. Returns the new log end
+    /// offset, or `None` if this node is not the leader of `epoch`.
     pub fn append(
         &mut self,
         now_ms: i64,
@@ -352,7 +348,7 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(Some(self.log.end_offset()))
     }
 
-    /// Leads no more, and tells the others so. A node that does not lead stays what it is.
+    /// Resigns and notifies the other voters. Does nothing unless this node leads.
     pub fn resign(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         if matches!(self.role, Role::Leader(_)) {
             self.become_resigned(now_ms);
@@ -361,18 +357,16 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
-    /// The log.
     #[must_use]
     pub fn log(&self) -> &L {
         &self.log
     }
 
-    /// The log, for what does not concern the agreement: snapshots made, old segments removed.
+    /// The log, for snapshots and retention only.
     pub fn log_mut(&mut self) -> &mut L {
         &mut self.log
     }
 
-    /// What this node is.
     #[must_use]
     pub fn role(&self) -> RoleName {
         match &self.role {
@@ -385,33 +379,33 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// The newest epoch this node knows.
+    /// The highest known epoch.
     #[must_use]
     pub fn epoch(&self) -> LeaderEpoch {
         self.state.epoch
     }
 
-    /// Who leads in it.
+    /// The leader of the current epoch.
     #[must_use]
     pub fn leader_id(&self) -> Option<i32> {
         self.state.leader_id
     }
 
-    /// Whom this node has voted for in it.
+    /// The node that this one voted for in the current epoch.
     #[must_use]
     pub fn voted_for(&self) -> Option<i32> {
         let elected = self.state.leader_id.filter(|id| *id == self.local.id);
         self.state.voted.map(|voted| voted.id).or(elected)
     }
 
-    /// Everything before it is agreed on; `None` until that is known.
+    /// The offset before which all records are committed; `None` until it is known.
     #[must_use]
     pub fn high_watermark(&self) -> Option<Offset> {
         self.high_watermark
     }
 
-    /// Where this node's term began in the log; `None` where it does not lead. A leader decides nothing before its high
-    /// watermark has passed that.
+    /// The first offset of this node's epoch, if it leads. A leader makes no decisions until the high watermark has
+    /// passed it.
     #[must_use]
     pub fn epoch_start(&self) -> Option<Offset> {
         match &self.role {
@@ -420,7 +414,6 @@ impl<L: QuorumLog> Quorum<L> {
         }
     }
 
-    /// Who votes.
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
@@ -431,8 +424,8 @@ impl<L: QuorumLog> Quorum<L> {
         self.membership.voters().is_only(&self.local)
     }
 
-    /// Whether this node may stand: it votes, or it was removed by a record that may not be agreed on yet. The one with
-    /// such a record may have the longest log, and then nobody else can be elected (Raft, Ongaro's thesis §4.2.2).
+    /// Whether this node may become a candidate: it is a voter, or its removal may be uncommitted. In the latter case
+    /// it may have the longest log, so that no other node can win (Ongaro's Raft thesis, §4.2.2).
     #[must_use]
     pub fn may_stand(&self) -> bool {
         let is_leaving = || {
@@ -448,7 +441,7 @@ impl<L: QuorumLog> Quorum<L> {
         self.outputs.push(Output::Answer { token, response });
     }
 
-    /// Sends unless something is on its way to that node already, or it is left alone for a while.
+    /// Sends a request unless one to that node is in flight or its backoff has not expired.
     fn send(&mut self, now_ms: i64, target: i32, endpoint: Endpoint, request: Request) {
         if self.calls.is_ready(target, now_ms) {
             let deadline_ms = now_ms + self.settings.request_timeout_ms;
@@ -469,13 +462,13 @@ impl<L: QuorumLog> Quorum<L> {
         self.membership.voters().iter().map(|voter| voter.key.id).filter(|id| *id != self.local.id)
     }
 
-    /// The other voters with where they listen.
+    /// The other voters and their endpoints.
     fn other_voters(&self) -> Vec<(ReplicaKey, Endpoint)> {
         let others = self.membership.voters().iter().filter(|voter| voter.key.id != self.local.id);
         others.filter_map(|voter| Some((voter.key, voter.endpoints.first()?.clone()))).collect()
     }
 
-    /// What this node knows of who leads.
+    /// The current leader and epoch as known to this node.
     pub fn leadership(&self) -> Leadership {
         let endpoint = match (&self.role, self.state.leader_id) {
             (Role::Follower(following), _) => Some(following.endpoint.clone()),
@@ -483,7 +476,7 @@ impl<L: QuorumLog> Quorum<L> {
             (_, Some(leader)) => self.voter_endpoint(leader),
             (_, None) => None,
         };
-        // One who has resigned is not to be asked any more.
+        // Do not direct requests to a leader that has resigned.
         let leader_id = self.state.leader_id.filter(|_| !matches!(self.role, Role::Resigned { .. }));
         Leadership { leader_id, epoch: self.state.epoch, endpoint }
     }

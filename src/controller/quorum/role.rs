@@ -1,4 +1,4 @@
-//! What a node is in the quorum at the moment, and the timers that go with it.
+//! The roles of a quorum node with their timers, and its in-flight requests.
 //!
 //! ```text
 //!   Unattached ──timeout──▶ Prospective ──majority would vote──▶ Candidate ──majority votes──▶ Leader
@@ -16,41 +16,37 @@ use super::leader::LeaderState;
 use super::message::SnapshotId;
 use super::voters::{Endpoint, ReplicaKey};
 
-/// What a node is at the moment.
 #[derive(Debug)]
 pub(super) enum Role {
-    /// It knows no leader, and waits for one or for its own turn.
+    /// No leader is known.
     Unattached {
-        /// When its turn comes.
+        /// When it starts a pre-vote.
         election_deadline_ms: i64,
     },
-    /// It asks whether it would be elected.
+    /// Running a pre-vote.
     Prospective {
-        /// What it was told.
         ballot: Ballot,
-        /// When it gives up.
+        /// When the pre-vote times out.
         election_deadline_ms: i64,
-        /// The leader it lost sight of: it goes back to it if it is not to stand.
+        /// The lost leader, which it follows again if the pre-vote fails.
         lost: Option<Endpoint>,
     },
     Candidate {
-        /// What it was told.
         ballot: Ballot,
-        /// When it gives up.
+        /// When the election times out.
         election_deadline_ms: i64,
-        /// It has lost, and asks again then.
+        /// After a lost election: when to try again.
         backoff_until_ms: Option<i64>,
     },
-    /// It follows the leader of the epoch.
     Follower(FollowerState),
     Leader(Box<LeaderState>),
-    /// It led, and leads no more.
+    /// The former leader of this epoch.
     Resigned {
-        /// When it takes part again.
+        /// When it moves to the next epoch.
         election_deadline_ms: i64,
-        /// Who should stand first.
+        /// The preferred successors.
         preferred: Vec<ReplicaKey>,
-        /// Who has not taken note yet.
+        /// The voters that have not acknowledged EndQuorumEpoch.
         unacknowledged: BTreeSet<i32>,
     },
 }
@@ -60,17 +56,17 @@ pub(super) enum Role {
 pub(super) struct FollowerState {
     pub leader_id: i32,
     pub endpoint: Endpoint,
-    /// Without an answer of the leader until then, it is taken for gone.
+    /// The leader is considered lost if it has not responded by then.
     pub fetch_deadline_ms: i64,
-    /// The leader has answered in this epoch.
+    /// The leader has responded in this epoch.
     pub has_fetched: bool,
-    /// A snapshot on its way: which, and from where it goes on.
+    /// The snapshot being fetched, and the next byte position.
     pub download: Option<(SnapshotId, u64)>,
-    /// When the leader is told of changed endpoints again.
+    /// When the next UpdateRaftVoter or AddRaftVoter may be sent.
     pub update_due_ms: i64,
 }
 
-/// The answers to one round of votes.
+/// The results of one round of voting.
 #[derive(Debug, Default)]
 pub(super) struct Ballot {
     pub granted: BTreeSet<i32>,
@@ -78,7 +74,7 @@ pub(super) struct Ballot {
 }
 
 impl Ballot {
-    /// A ballot with one's own vote.
+    /// A ballot with the candidate's own vote.
     pub(super) fn of(id: i32) -> Self {
         Self { granted: BTreeSet::from([id]), refused: BTreeSet::new() }
     }
@@ -97,7 +93,7 @@ impl Ballot {
     }
 }
 
-/// Draws that a seed decides, so that a run can be repeated.
+/// A seeded generator (SplitMix64), so that simulations are reproducible.
 #[derive(Debug, Clone)]
 pub(super) struct SeededRandom(u64);
 
@@ -114,14 +110,14 @@ impl SeededRandom {
         z ^ (z >> 31)
     }
 
-    /// From 0 to below `bound`; 0 where there is nothing to choose.
+    /// A number in `0..bound`, or 0 if that range is empty.
     pub(super) fn below(&mut self, bound: i64) -> i64 {
         let Some(bound) = u64::try_from(bound).ok().filter(|bound| *bound > 0) else { return 0 };
         i64::try_from(self.next() % bound).unwrap_or(0)
     }
 }
 
-/// What a node waits for from others, at most one request to each.
+/// In-flight requests and retry backoffs. At most one request per node is in flight.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     next: u64,
@@ -129,7 +125,6 @@ pub(super) struct Calls {
     backoff_until_ms: BTreeMap<i32, i64>,
 }
 
-/// A request on its way.
 #[derive(Debug)]
 pub(super) struct OpenCall {
     pub call: u64,
@@ -138,18 +133,18 @@ pub(super) struct OpenCall {
 }
 
 impl Calls {
-    /// Whether `target` may be sent something now.
+    /// Whether a request may be sent to `target` now.
     pub(super) fn is_ready(&self, target: i32, now_ms: i64) -> bool {
         !self.open.contains_key(&target)
             && self.backoff_until_ms.get(&target).is_none_or(|until_ms| *until_ms <= now_ms)
     }
 
-    /// Whether something is on its way to `target`.
+    /// Whether a request to `target` is in flight.
     pub(super) fn is_open(&self, target: i32) -> bool {
         self.open.contains_key(&target)
     }
 
-    /// Notes a request, and names it.
+    /// Registers a request and returns its id.
     pub(super) fn begin(&mut self, target: i32, request: super::message::Request, deadline_ms: i64) -> u64 {
         self.next += 1;
         self.backoff_until_ms.remove(&target);
@@ -157,13 +152,13 @@ impl Calls {
         self.next
     }
 
-    /// The request of this name, if it is still waited for.
+    /// Removes and returns the request with this id, if it is still in flight.
     pub(super) fn end(&mut self, call: u64) -> Option<(i32, OpenCall)> {
         let target = self.open.iter().find(|(_, open)| open.call == call).map(|(target, _)| *target)?;
         self.open.remove(&target).map(|open| (target, open))
     }
 
-    /// Gives up on what is overdue.
+    /// Drops the requests that have timed out.
     pub(super) fn expire(&mut self, now_ms: i64, backoff_ms: i64) {
         let overdue: Vec<i32> = self
             .open
@@ -181,20 +176,20 @@ impl Calls {
         self.backoff_until_ms.insert(target, until_ms);
     }
 
-    /// Answers that belong to what the node was before do not matter any more.
+    /// Drops all state on a role change, so that late responses are ignored.
     pub(super) fn forget(&mut self) {
         self.open.clear();
         self.backoff_until_ms.clear();
     }
 
-    /// When something changes here by itself.
+    /// The next request timeout or end of a backoff.
     pub(super) fn deadline_ms(&self, now_ms: i64) -> Option<i64> {
         let backoffs = self.backoff_until_ms.values().copied().filter(|until_ms| *until_ms > now_ms);
         self.open.values().map(|open| open.deadline_ms).chain(backoffs).min()
     }
 }
 
-/// The largest offset that a majority has: the `majority`-th of what each has, counted from the largest.
+/// The largest offset that a majority of `offsets` has reached.
 pub(super) fn agreed(mut offsets: Vec<Offset>, majority: usize) -> Option<Offset> {
     offsets.sort_unstable_by(|left, right| right.cmp(left));
     offsets.get(majority.checked_sub(1)?).copied()

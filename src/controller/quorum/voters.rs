@@ -1,6 +1,5 @@
-//! Who votes. A set of voters counts from the moment it stands in the log, committed or not, and for as long as it is
-//! not cut off again (KIP-853); before the first one in the log the configured ones count
-//! (`controller.quorum.voters`).
+//! Voter sets. A set takes effect when it is appended, committed or not, and is undone if it is truncated (KIP-853).
+//! Until the log has one, `controller.quorum.voters` applies.
 
 use std::collections::BTreeMap;
 
@@ -14,23 +13,22 @@ use klamm_types::{Offset, Uuid};
 
 use super::message::NO_DIRECTORY;
 
-/// A node and the directory it keeps the log in: with another directory it is another replica.
+/// A node and its metadata directory. The same node with another directory is a different replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct ReplicaKey {
     /// `node.id`
     pub id: i32,
-    /// The directory's id, zero where it is not known.
+    /// Zero if unknown.
     pub directory_id: Uuid,
 }
 
 impl ReplicaKey {
-    /// Node `id` with the directory `directory_id`.
     #[must_use]
     pub fn new(id: i32, directory_id: Uuid) -> Self {
         Self { id, directory_id }
     }
 
-    /// The same replica, as far as both say which directory is meant.
+    /// Whether both are the same replica. An unknown directory id matches any.
     #[must_use]
     pub fn matches(&self, other: &Self) -> bool {
         self.id == other.id
@@ -40,7 +38,7 @@ impl ReplicaKey {
     }
 }
 
-/// Where a node listens for the quorum.
+/// A controller listener.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
 pub struct Endpoint {
     /// The listener's name.
@@ -50,13 +48,12 @@ pub struct Endpoint {
     pub port: u16,
 }
 
-/// One voter.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Voter {
     pub key: ReplicaKey,
-    /// Where it listens, the first is used.
+    /// Only the first is used.
     pub endpoints: Vec<Endpoint>,
-    /// The lowest and highest `kraft.version` it supports.
+    /// The minimum and maximum `kraft.version` that it supports.
     pub kraft_versions: (i16, i16),
 }
 
@@ -73,7 +70,7 @@ impl FromIterator<Voter> for VoterSet {
 }
 
 impl VoterSet {
-    /// How many votes, or copies of a record, are enough.
+    /// The number of votes or replicas that form a majority.
     #[must_use]
     pub fn majority(&self) -> usize {
         self.voters.len() / 2 + 1
@@ -84,36 +81,33 @@ impl VoterSet {
         self.voters.len()
     }
 
-    /// Whether nobody votes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.voters.is_empty()
     }
 
-    /// The voter with this node id.
     #[must_use]
     pub fn get(&self, id: i32) -> Option<&Voter> {
         self.voters.get(&id)
     }
 
-    /// Whether this replica votes.
     #[must_use]
     pub fn contains(&self, replica: &ReplicaKey) -> bool {
         self.get(replica.id).is_some_and(|voter| voter.key.matches(replica))
     }
 
-    /// All of them, by id.
+    /// The voters in order of node id.
     pub fn iter(&self) -> impl Iterator<Item = &Voter> {
         self.voters.values()
     }
 
-    /// Whether this replica alone votes.
+    /// Whether `replica` is the only voter.
     #[must_use]
     pub fn is_only(&self, replica: &ReplicaKey) -> bool {
         self.len() == 1 && self.contains(replica)
     }
 
-    /// The set with this voter, in place of one with its id.
+    /// A copy with `voter` added, replacing any voter with its id.
     #[must_use]
     pub fn with(&self, voter: Voter) -> Self {
         let mut voters = self.voters.clone();
@@ -121,7 +115,6 @@ impl VoterSet {
         Self { voters }
     }
 
-    /// The set without the voter of this id.
     #[must_use]
     pub fn without(&self, id: i32) -> Self {
         let mut voters = self.voters.clone();
@@ -129,8 +122,7 @@ impl VoterSet {
         Self { voters }
     }
 
-    /// Whether every two majorities of the two sets meet: they differ by one voter at most, each counted with its
-    /// directory.
+    /// Whether all majorities of the two sets intersect: the sets differ by at most one replica key.
     #[must_use]
     pub fn overlaps(&self, other: &Self) -> bool {
         let missing = |from: &Self, of: &Self| {
@@ -141,7 +133,6 @@ impl VoterSet {
         missing(self, other) + missing(other, self) <= 1
     }
 
-    /// The record that says it in the log.
     #[must_use]
     pub fn to_record(&self) -> VotersRecord {
         let endpoint = |endpoint: &Endpoint| voters_record::Endpoint {
@@ -164,7 +155,6 @@ impl VoterSet {
         VotersRecord { voters: self.iter().map(voter).collect(), ..VotersRecord::default() }
     }
 
-    /// The set that such a record says.
     #[must_use]
     pub fn from_record(record: &VotersRecord) -> Self {
         let endpoint = |endpoint: &voters_record::Endpoint| Endpoint {
@@ -184,7 +174,7 @@ impl VoterSet {
     }
 }
 
-/// The sets of voters and the versions of the quorum's protocol, each from the offset where it stands in the log.
+/// The history of voter sets and `kraft.version` levels, by log offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Membership {
     configured: VoterSet,
@@ -193,65 +183,63 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Nothing in the log yet: the configured voters count.
+    /// Starts with only the static voters.
     #[must_use]
     pub fn new(configured: VoterSet) -> Self {
         Self { configured, voters: BTreeMap::new(), kraft_versions: BTreeMap::new() }
     }
 
-    /// The voters that count now.
+    /// The current voters.
     #[must_use]
     pub fn voters(&self) -> &VoterSet {
         self.voters.last_key_value().map_or(&self.configured, |(_, voters)| voters)
     }
 
-    /// Whether this node's own configuration says that `id` votes.
+    /// Whether `id` is in this node's `controller.quorum.voters`.
     #[must_use]
     pub fn is_configured(&self, id: i32) -> bool {
         self.configured.get(id).is_some()
     }
 
-    /// Whether this very directory votes, or did in a set that is still known.
+    /// Whether this replica is in any retained voter set.
     #[must_use]
     pub fn has_known(&self, key: &ReplicaKey) -> bool {
         self.voters.values().any(|voters| voters.contains(key))
     }
 
-    /// Where they stand in the log, if they do.
+    /// The offset of the current voter set, if it is in the log.
     #[must_use]
     pub fn voters_offset(&self) -> Option<Offset> {
         self.voters.last_key_value().map(|(offset, _)| *offset)
     }
 
-    /// The quorum's protocol: 0 static voters, 1 voters in the log.
+    /// 0 with static voters, 1 with voters stored in the log.
     #[must_use]
     pub fn kraft_version(&self) -> i16 {
         self.kraft_versions.last_key_value().map_or(0, |(_, version)| *version)
     }
 
-    /// The voters as they were before `end_offset`, where the log says any: what a snapshot up to there holds.
+    /// The last voter set in the log before `end_offset`, as stored in a snapshot that ends there.
     #[must_use]
     pub fn voters_before(&self, end_offset: Offset) -> Option<&VoterSet> {
         self.voters.range(..end_offset).next_back().map(|(_, voters)| voters)
     }
 
-    /// The protocol's version before `end_offset`.
+    /// The `kraft.version` in effect before `end_offset`.
     #[must_use]
     pub fn kraft_version_before(&self, end_offset: Offset) -> i16 {
         self.kraft_versions.range(..end_offset).next_back().map_or(0, |(_, version)| *version)
     }
 
-    /// A set of voters stands at `offset`.
     pub fn add_voters(&mut self, offset: Offset, voters: VoterSet) {
         self.voters.insert(offset, voters);
     }
 
-    /// A version stands at `offset`.
     pub fn add_kraft_version(&mut self, offset: Offset, version: i16) {
         self.kraft_versions.insert(offset, version);
     }
 
-    /// Takes note of what stands in `batches`, whole ones that are in the log from `from` on.
+    /// Applies the control records in `bytes`, which holds complete batches starting at offset `from`.
     pub fn read_control_records(&mut self, from: Offset, bytes: &[u8]) {
         let mut base = from;
         for batch in batches(bytes) {
@@ -287,19 +275,19 @@ impl Membership {
         }
     }
 
-    /// The log was cut off at `end_offset`.
+    /// Discards the entries at or after `end_offset`.
     pub fn truncate(&mut self, end_offset: Offset) {
         self.voters.split_off(&end_offset);
         self.kraft_versions.split_off(&end_offset);
     }
 
-    /// The log begins at `start_offset` now: of what stood before it only the last still matters.
+    /// Discards the history before `start_offset`, except for the entry in effect there.
     pub fn forget_before(&mut self, start_offset: Offset) {
         keep_last_before(&mut self.voters, start_offset);
         keep_last_before(&mut self.kraft_versions, start_offset);
     }
 
-    /// Nothing of the log is left: what a snapshot says is added next.
+    /// Discards all history, before a snapshot's entries are added.
     pub fn clear(&mut self) {
         self.voters.clear();
         self.kraft_versions.clear();

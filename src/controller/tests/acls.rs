@@ -1,4 +1,4 @@
-//! Access control entries as they are made, kept and removed, and what rights change about decisions on names.
+//! Creating and deleting ACLs, and authorization of topic requests.
 
 use klamm_config::STANDARD_AUTHORIZER;
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
@@ -39,7 +39,7 @@ fn add(cluster: &mut Cluster, creations: Vec<AclCreation>) -> Vec<ErrorCode> {
     response.results.iter().map(|result| ErrorCode::from_wire(result.error_code)).collect()
 }
 
-/// The codes of the filters, and how many entries each found.
+/// Returns each filter's error code and number of matches.
 fn remove(cluster: &mut Cluster, filters: Vec<DeleteAclsFilter>) -> Vec<(ErrorCode, usize)> {
     let request = DeleteAclsRequest { filters, ..Default::default() };
     let response = cluster.decide(|context| delete_acls(context, &request));

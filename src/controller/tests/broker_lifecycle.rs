@@ -1,4 +1,4 @@
-//! Brokers that register, beat, stop, crash and come back.
+//! Broker registration, heartbeats, controlled shutdown, crashes and restarts.
 
 use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
 use klamm_protocol::messages::register_controller_record::RegisterControllerRecord;
@@ -202,7 +202,7 @@ fn a_failed_directory_affects_only_its_replicas() {
     assert_eq!(cluster.image.broker(1).unwrap().log_dirs, [Uuid([0x51; 16])]);
     assert_eq!((cluster.partition("t", 0).leader, cluster.partition("t", 1).leader), (1, 2));
     assert_eq!(cluster.partition("t", 1).isr, [2]);
-    // One that lies in a failed directory by the time it is told is in sync no more.
+    // A replica assigned to a directory that has already failed leaves the ISR.
     let topic_id = cluster.image.topic("t").unwrap().id;
     let late = klamm_metadata::ReplicaDirectory { topic_id, partition: 0, directory: Uuid([0x52; 16]) };
     let request = crate::log_dirs::request(1, cluster.epoch_of(1), &[late]);

@@ -121,7 +121,7 @@ fn invalid_entities_and_values_are_rejected() {
         ("consumer_rate", 1.0),
     ];
     for (key, value) in wrong {
-        // The good one goes with the bad one.
+        // The valid change is rejected together with the invalid one.
         let ops = [("consumer_byte_rate", Some(1.0)), (key, Some(value))];
         assert_eq!(set(&mut cluster, ANNA, &ops), ErrorCode::InvalidRequest, "{key}={value}");
     }

@@ -1,11 +1,11 @@
-//! Levels of features.
+//! UpdateFeatures.
 
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 use super::*;
 use crate::features::update;
 
-/// The voters stand in the log.
+/// Dynamic voters.
 const KRAFT_VERSION: i16 = 1;
 
 fn set(cluster: &mut Cluster, updates: &[(&str, i16, i8)], validate_only: bool) -> Vec<ErrorCode> {

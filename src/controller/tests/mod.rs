@@ -1,5 +1,5 @@
-//! A controller without a log: decisions are taken on an image and applied to it at once, and after each the image
-//! is held against what must be true of every image.
+//! A controller without a log: each decision is applied to the image immediately, and the image's invariants are then
+//! checked.
 
 mod acls;
 mod broker_lifecycle;
@@ -53,9 +53,9 @@ struct Cluster {
     elapsed_ms: i64,
     next_id: u64,
     next_start: usize,
-    /// The incarnation with which each broker registered last.
+    /// The number of the last incarnation.
     incarnations: u8,
-    /// Of who asks.
+    /// The caller's permissions.
     authorization: Authorization,
     mutations: MutationQuotas,
 }
@@ -107,7 +107,7 @@ impl Cluster {
         check_growth(&before, &self.image);
     }
 
-    /// Takes a decision and writes its records.
+    /// Runs a handler and applies its records.
     fn decide<A>(&mut self, decide: impl FnOnce(&mut Context<'_>) -> Decision<A>) -> A {
         let mut builder = self.image.builder();
         let next_id = &mut self.next_id;
@@ -138,7 +138,7 @@ impl Cluster {
         response
     }
 
-    /// Decides as for a client of this name, which asks in `version`.
+    /// Runs a handler as `user`, with this request version.
     fn decide_as<R: Request<Response: DecisionResponse> + 'static>(
         &mut self,
         user: &str,
@@ -166,7 +166,7 @@ impl Cluster {
         self.decide(|context| register_broker(context, request))
     }
 
-    /// Registers a new life that follows a clean stop, and serves.
+    /// Registers a new incarnation after a clean shutdown, and unfences it.
     fn start(&mut self, broker: i32) {
         let request = self.registration(broker, self.epoch_of(broker));
         self.start_with(&request);
@@ -185,7 +185,7 @@ impl Cluster {
         assert!(!beat.is_fenced && beat.is_caught_up);
     }
 
-    /// A heartbeat that wants nothing.
+    /// A heartbeat without flags.
     fn beat(&mut self, broker: i32) -> BrokerHeartbeatResponse {
         self.beat_with(&BrokerHeartbeatRequest {
             broker_id: broker,
@@ -199,7 +199,7 @@ impl Cluster {
         self.decide(|context| heartbeat(context, request))
     }
 
-    /// A heartbeat that wants to stop.
+    /// A heartbeat with `want_shut_down`.
     fn request_shutdown(&mut self, broker: i32) -> BrokerHeartbeatResponse {
         self.beat_with(&BrokerHeartbeatRequest {
             broker_id: broker,
@@ -215,7 +215,7 @@ impl Cluster {
         self.decide(|context| connection_lost(context, broker));
     }
 
-    /// Time passes, and what is due by then is decided.
+    /// Advances the time and runs the timers.
     fn pass(&mut self, ms: i64) {
         self.elapsed_ms += ms;
         self.decide(|context| Decision { records: tick(context), response: () });
@@ -250,13 +250,13 @@ impl Cluster {
         self.image.partition(topic, partition).unwrap()
     }
 
-    /// The first partition as `leader isr elr`, for short.
+    /// The leader, ISR and ELR of partition 0.
     fn leader_isr_elr(&self, topic: &str) -> (i32, Vec<i32>, Vec<i32>) {
         let partition = self.partition(topic, 0);
         (partition.leader, partition.isr.clone(), partition.eligible_leader_replicas.clone())
     }
 
-    /// The leader's request to have these replicas in sync, made on the registration as it is now.
+    /// The leader's AlterPartition request for this ISR, with the current epochs.
     fn isr_request(&self, topic: &str, isr: &[i32]) -> AlterPartitionRequest {
         let partition = self.partition(topic, 0);
         let state = |broker: &i32| BrokerState {
@@ -284,7 +284,7 @@ impl Cluster {
         self.decide(|context| super::alter_partition::alter_partition(context, request))
     }
 
-    /// The leader has these replicas in sync; the code of its partition.
+    /// Changes the ISR and returns the partition's error code.
     fn set_isr(&mut self, topic: &str, isr: &[i32]) -> ErrorCode {
         let request = self.isr_request(topic, isr);
         partition_code(&self.alter(&request))
@@ -312,7 +312,7 @@ fn directory_of(broker: i32) -> Uuid {
     Uuid([u8::try_from(broker).unwrap() + 0x20; 16])
 }
 
-/// A broker's registration in its life number `life`.
+/// The registration of incarnation number `life`.
 fn registration(broker_id: i32, life: u8, previous_broker_epoch: i64) -> BrokerRegistrationRequest {
     let feature = |&(name, min, max, _): &(&'static str, i16, i16, i16)| Feature {
         name: name.into(),
@@ -338,7 +338,7 @@ fn registration(broker_id: i32, life: u8, previous_broker_epoch: i64) -> BrokerR
     }
 }
 
-/// What is true of every image.
+/// The invariants of every image.
 fn check_image(image: &Image) {
     for topic in image.topics().iter() {
         for (index, partition) in &topic.partitions {
@@ -381,13 +381,13 @@ fn check_partition(image: &Image, partition: &PartitionRegistration) -> Result<(
     rules.iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(*why))
 }
 
-/// Where nobody keeps track, the last replica in sync stays in sync though its broker is gone.
+/// Without ELR, the last replica stays in the ISR even if its broker is fenced.
 fn tracks_only_active(image: &Image, partition: &PartitionRegistration, tracks: bool) -> bool {
     let is_up = |id: &i32| image.broker(*id).is_some_and(|broker| !broker.fenced);
     partition.isr.iter().all(is_up) || (!tracks && partition.isr.len() == 1 && partition.leader == -1)
 }
 
-/// Epochs never go back, and every change of a registration counts.
+/// Epochs never decrease, and every partition change bumps the partition epoch.
 fn check_growth(before: &Image, after: &Image) {
     for topic in after.topics().iter() {
         let Some(earlier) = before.topic_by_id(topic.id) else { continue };
@@ -403,7 +403,6 @@ fn check_growth(before: &Image, after: &Image) {
     }
 }
 
-/// The record of a broker that a lone node writes; both ways to register say the same.
 #[test]
 fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     let mut cluster = Cluster::new();
@@ -435,7 +434,7 @@ fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     other.write(vec![broker_record(&identity, end.0)]);
     let (mut ours, theirs) =
         (cluster.image.broker(1).unwrap().as_ref().clone(), other.image.broker(1).unwrap().as_ref().clone());
-    // The quorum's own feature is registered by a node that is the quorum.
+    // Only the standalone node registers kraft.version here.
     ours.features.extend(theirs.features.iter().map(|(name, range)| (name.clone(), *range)));
     assert_eq!(ours, theirs);
 }

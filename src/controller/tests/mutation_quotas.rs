@@ -1,4 +1,4 @@
-//! `controller_mutation_rate`: what is created and deleted beyond it waits.
+//! `controller_mutation_rate`.
 
 use klamm_protocol::messages::alter_client_quotas_request::{
     AlterClientQuotasRequest, EntityData, EntryData, OpData,
@@ -11,7 +11,7 @@ use super::*;
 use crate::client_quotas::alter;
 use crate::topic_changes::{create_partitions, delete};
 
-/// A cluster in which anna may create and delete one partition a second, and so eleven at once.
+/// A cluster in which anna may create or delete one partition per second, with a burst of eleven.
 fn limited() -> Cluster {
     let mut cluster = Cluster::with_brokers(1);
     let anna =
@@ -23,7 +23,7 @@ fn limited() -> Cluster {
     cluster
 }
 
-/// Topics with so many partitions each.
+/// A request for topics with these partition counts.
 fn topics(topics: &[(&str, i32)]) -> CreateTopicsRequest {
     let topic = |&(name, num_partitions): &(&str, i32)| CreatableTopic {
         name: name.into(),
@@ -34,7 +34,7 @@ fn topics(topics: &[(&str, i32)]) -> CreateTopicsRequest {
     CreateTopicsRequest { topics: topics.iter().map(topic).collect(), ..Default::default() }
 }
 
-/// The codes of the topics, and how long their client has to wait.
+/// The topics' error codes and the throttle time.
 fn outcome(response: &CreateTopicsResponse) -> (Vec<i16>, i32) {
     (response.topics.iter().map(|topic| topic.error_code).collect(), response.throttle_time_ms)
 }

@@ -1,4 +1,4 @@
-//! Who leads and who is in sync, through everything that happens to brokers.
+//! Leaders, ISRs and ELRs across broker failures and restarts.
 
 use klamm_metadata::LeaderRecoveryState;
 use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
@@ -81,7 +81,7 @@ fn kafka_19522_a_last_known_leader_that_is_fenced_is_not_elected() {
     cluster.register(&request);
     assert_eq!(cluster.leader_isr_elr("t"), (-1, vec![], vec![]));
     assert_eq!(cluster.partition("t", 0).last_known_elr, [1]);
-    // Others come and go, and elections are asked for, while it is fenced.
+    // Other brokers restart, and an election is requested, while it is fenced.
     cluster.kill(3);
     cluster.start(3);
     elect(&mut cluster, 0, &["t"]);
@@ -115,10 +115,10 @@ fn kafka_14139_a_wiped_follower_that_is_known_by_its_epoch_alone() {
     let mut before = cluster.isr_request("t", &[1, 2]);
     cluster.kill(2);
     cluster.start_uncleanly(2);
-    // Even were the request made on this very registration: it names the follower's earlier life.
+    // Even with the current partition epoch, the request has the follower's old broker epoch.
     before.topics[0].partitions[0].partition_epoch = cluster.partition("t", 0).partition_epoch;
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::IneligibleReplica);
-    // A leader of before KIP-903 cannot tell lives apart; its request is taken as it is.
+    // A leader from before KIP-903 sends no broker epochs, so its request is accepted.
     let asked = &mut before.topics[0].partitions[0];
     (asked.new_isr, asked.new_isr_with_epochs) = (vec![1, 2], Vec::new());
     assert_eq!(partition_code(&cluster.alter(&before)), ErrorCode::None);
@@ -305,7 +305,7 @@ fn leaderships_go_back_to_the_preferred_replicas_by_themselves() {
     cluster.kill(1);
     cluster.start(1);
     cluster.set_isr("t", &[2, 1]);
-    // The controller thread wakes for it though every broker is heard of in time.
+    // The controller thread wakes up for it even if all heartbeats arrive in time.
     assert_eq!(cluster.sessions.next_deadline_ms(&cluster.image), Some(i64::MIN));
     let mut passed_ms = 0;
     while cluster.leader_isr_elr("t").0 == 2 {

@@ -1,4 +1,4 @@
-//! Where new partitions are put.
+//! Replica placement.
 
 use std::collections::BTreeMap;
 

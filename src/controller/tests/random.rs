@@ -1,6 +1,6 @@
-//! Whatever happens to brokers, in any order: every image that comes of it is a sound one ([`super::check_image`]).
+//! Random sequences of broker events, after each of which the image must be valid ([`super::check_image`]).
 //!
-//! `KLAMM_SEEDS=100000 cargo test --release --lib controller::tests::random` is the long run.
+//! For a long run: `KLAMM_SEEDS=100000 cargo test --release -p klamm-controller tests::random`.
 
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -30,7 +30,7 @@ impl Random {
         1 + self.below(BROKERS as usize) as i32
     }
 
-    /// Some of them, in any order.
+    /// A random subset in random order.
     fn some(&mut self, from: &[i32]) -> Vec<i32> {
         let mut left = from.to_vec();
         let count = 1 + self.below(left.len().max(1));
@@ -84,7 +84,7 @@ fn step(
             let unclean = ["true", "false"][random.below(2)];
             cluster.set_cluster_setting("unclean.leader.election.enable", unclean);
         }
-        // A request that was on its way while other things happened.
+        // A request that was delayed while other events happened.
         11 => {
             if let Some(request) = held.take() {
                 cluster.alter(&request);
@@ -121,7 +121,7 @@ fn any_topic(cluster: &Cluster, random: &mut Random) -> Option<String> {
     (!names.is_empty()).then(|| names[random.below(names.len())].clone())
 }
 
-/// A leader changes its ISR, or has said so and the request takes its time.
+/// A leader changes its ISR, or returns the request to be delivered later.
 fn change_isr(cluster: &mut Cluster, random: &mut Random) -> Option<AlterPartitionRequest> {
     let topic = any_topic(cluster, random)?;
     let replicas = cluster.partition(&topic, 0).replicas.clone();

@@ -1,4 +1,4 @@
-//! Replicas that move to other brokers.
+//! Partition reassignment.
 
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,

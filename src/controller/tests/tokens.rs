@@ -1,4 +1,4 @@
-//! Delegation tokens: who may make, renew and end them, and how long they live.
+//! Creating, renewing and expiring delegation tokens.
 
 use klamm_config::STANDARD_AUTHORIZER;
 use klamm_metadata::Origin;
@@ -57,7 +57,7 @@ impl Cluster {
         self.decide(|context| tokens::create(context, request, Requester { principal, now_ms: NOW }))
     }
 
-    /// The code, and how long the token is good after [`NOW`].
+    /// The error code, and the expiry time relative to [`NOW`].
     fn renew(&mut self, user: &str, now_ms: i64, hmac: &[u8], renew_period_ms: i64) -> (ErrorCode, i64) {
         let request =
             RenewDelegationTokenRequest { hmac: hmac.to_vec().into(), renew_period_ms, ..Default::default() };

@@ -1,4 +1,4 @@
-//! AddRaftVoter (80), where a node asks for its own vote.
+//! AddRaftVoter (80).
 
 use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
 use klamm_protocol::messages::add_raft_voter_response::AddRaftVoterResponse;
@@ -8,11 +8,10 @@ use super::super::message::{AddVoter, Response};
 use super::super::voters::{ReplicaKey, Voter};
 use super::code;
 
-/// From this version on it may be answered when the leader has written the change down. A node that waits for its own
-/// vote to be agreed on does not fetch meanwhile, and may be needed for the majority.
+/// The first version in which the leader can respond before the commit. A joining node does not fetch while it waits
+/// for the response, and the commit may need it for a majority.
 pub const ACK_WHEN_WRITTEN_FROM: i16 = 1;
 
-/// What is sent in `version`.
 #[must_use]
 pub fn request(add: &AddVoter, cluster_id: &str, version: i16) -> AddRaftVoterRequest {
     AddRaftVoterRequest {
@@ -26,7 +25,7 @@ pub fn request(add: &AddVoter, cluster_id: &str, version: i16) -> AddRaftVoterRe
     }
 }
 
-/// What was asked, by a node or by an operator.
+/// Parses the request of a joining node or an operator.
 #[must_use]
 pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
     VoterChangeRequest::Add {
@@ -40,7 +39,7 @@ pub fn asked(request: &AddRaftVoterRequest) -> VoterChangeRequest {
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &AddRaftVoterResponse) -> Response {
     Response::VoterChange {

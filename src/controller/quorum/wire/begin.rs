@@ -9,7 +9,6 @@ use super::super::message::{BeginEpoch, Leadership, Response};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-/// What is sent.
 #[must_use]
 pub fn request(begin: &BeginEpoch, cluster_id: &str) -> begin_request::BeginQuorumEpochRequest {
     let partition = begin_request::PartitionData {
@@ -33,7 +32,7 @@ pub fn request(begin: &BeginEpoch, cluster_id: &str) -> begin_request::BeginQuor
     }
 }
 
-/// What was asked.
+/// Parses and validates the request.
 pub fn asked(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEpoch, ErrorCode> {
     let partition = only(
         &request.topics,
@@ -52,13 +51,12 @@ pub fn asked(request: &begin_request::BeginQuorumEpochRequest) -> Result<BeginEp
     })
 }
 
-/// The answer that refuses the request as a whole.
+/// A response with a top-level error.
 #[must_use]
 pub fn refused(error: ErrorCode) -> begin_response::BeginQuorumEpochResponse {
     begin_response::BeginQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> begin_response::BeginQuorumEpochResponse {
     let partition = begin_response::PartitionData {
@@ -80,7 +78,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> begin_response::Be
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &begin_response::BeginQuorumEpochResponse) -> Response {
     let partition = only(

@@ -9,7 +9,6 @@ use super::super::message::{EndEpoch, Leadership, NO_DIRECTORY, Response};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-/// What is sent.
 #[must_use]
 pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochRequest {
     let candidate = |key: &ReplicaKey| end_request::ReplicaInfo {
@@ -38,7 +37,7 @@ pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochR
     }
 }
 
-/// What was asked.
+/// Parses and validates the request.
 pub fn asked(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, ErrorCode> {
     let partition = only(
         &request.topics,
@@ -64,13 +63,12 @@ pub fn asked(request: &end_request::EndQuorumEpochRequest) -> Result<EndEpoch, E
     })
 }
 
-/// The answer that refuses the request as a whole.
+/// A response with a top-level error.
 #[must_use]
 pub fn refused(error: ErrorCode) -> end_response::EndQuorumEpochResponse {
     end_response::EndQuorumEpochResponse { error_code: error.code(), ..Default::default() }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQuorumEpochResponse {
     let partition = end_response::PartitionData {
@@ -92,7 +90,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> end_response::EndQ
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &end_response::EndQuorumEpochResponse) -> Response {
     let partition = only(

@@ -10,7 +10,6 @@ use super::super::message::{Content, EpochEnd, Fetch, Fetched, Leadership, Respo
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, TOPIC_ID, code, id_of, leadership};
 
-/// What is sent.
 #[must_use]
 pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
     let bytes_max = i32::try_from(fetch.bytes_max).unwrap_or(i32::MAX);
@@ -45,7 +44,7 @@ pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
     }
 }
 
-/// What was asked, in this version of the request.
+/// Parses and validates a request of this version.
 pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetch, ErrorCode> {
     let [topic] = &*request.topics else { return Err(ErrorCode::InvalidRequest) };
     let is_metadata = if version >= 13 { topic.topic_id == TOPIC_ID } else { &*topic.topic == TOPIC };
@@ -69,13 +68,12 @@ pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetc
     })
 }
 
-/// The answer that refuses the request as a whole.
+/// A response with a top-level error.
 #[must_use]
 pub fn refused(error: ErrorCode) -> fetch_response::FetchResponse {
     fetch_response::FetchResponse { error_code: error.code(), ..Default::default() }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
     let mut partition = fetch_response::PartitionData {
@@ -122,7 +120,7 @@ pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &fetch_response::FetchResponse) -> Response {
     let error = code(response.error_code);

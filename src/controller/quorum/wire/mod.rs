@@ -1,5 +1,5 @@
-//! The quorum's requests and answers as Kafka's messages, and back. What is not about the one partition of the metadata
-//! log, or comes from another cluster, is refused here, before anything is decided.
+//! Converts the quorum's requests and responses to and from Kafka's messages. Requests for anything but the metadata
+//! partition, or from another cluster, are rejected here.
 
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{LeaderEpoch, Uuid};
@@ -7,12 +7,12 @@ use klamm_types::{LeaderEpoch, Uuid};
 use super::message::Leadership;
 use super::voters::Endpoint;
 
-/// The one topic of the quorum.
+/// The metadata topic.
 pub const TOPIC: &str = "__cluster_metadata";
 /// Its id, the same in every cluster.
 pub const TOPIC_ID: Uuid = Uuid::ONE;
 
-/// Whose requests are answered: those that name no cluster, or this one.
+/// Accepts requests with this cluster's id or with none.
 pub fn check_cluster(asked: Option<&Str>, own: &str) -> Result<(), ErrorCode> {
     match asked {
         Some(asked) if **asked != *own => Err(ErrorCode::InconsistentClusterId),
@@ -20,10 +20,7 @@ pub fn check_cluster(asked: Option<&Str>, own: &str) -> Result<(), ErrorCode> {
     }
 }
 
-/// The one element of a list that is about partition 0 of the metadata log.
-///
-/// # Errors
-/// INVALID_REQUEST where it is about anything else, or more.
+/// The entry for partition 0 of the metadata topic. Fails with INVALID_REQUEST if the list holds anything else.
 fn only<'a, T, P>(
     topics: &'a [T],
     name: impl Fn(&T) -> &Str,
@@ -39,7 +36,7 @@ fn only<'a, T, P>(
     }
 }
 
-/// The error of this number; of one that is not known only that it is one.
+/// Maps unknown codes to UNKNOWN_SERVER_ERROR.
 fn code(number: i16) -> ErrorCode {
     ErrorCode::from_code(number).unwrap_or(ErrorCode::UnknownServerError)
 }
@@ -56,7 +53,7 @@ fn endpoint(host: &Str, port: u16) -> Endpoint {
     Endpoint { name: String::new(), host: host.to_string(), port }
 }
 
-/// The endpoint that is listed for a leader.
+/// Finds the leader's endpoint in a response's `node_endpoints`.
 macro_rules! listed {
     ($endpoints:expr, $leader:expr) => {
         $endpoints.iter().find(|listed| listed.node_id == $leader).map(|listed| {
@@ -65,7 +62,7 @@ macro_rules! listed {
     };
 }
 
-/// The list with the endpoint of a leader that is known.
+/// Builds a response's `node_endpoints` from the known leader.
 macro_rules! listing {
     ($module:ident, $leadership:expr) => {
         $leadership
@@ -82,7 +79,7 @@ macro_rules! listing {
     };
 }
 
-/// Where a node listens, as the struct of this or that message.
+/// Converts endpoints to a message's listener type.
 macro_rules! listeners {
     ($($listener:ident)::+, $endpoints:expr) => {
         $endpoints
@@ -97,7 +94,7 @@ macro_rules! listeners {
     };
 }
 
-/// Endpoints by name.
+/// Converts a message's listeners to endpoints.
 macro_rules! named {
     ($listed:expr) => {
         $listed

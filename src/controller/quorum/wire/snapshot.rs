@@ -10,7 +10,6 @@ use super::super::message::{FetchSnapshot, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-/// What is sent.
 #[must_use]
 pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::FetchSnapshotRequest {
     let partition = snapshot_request::PartitionSnapshot {
@@ -39,10 +38,7 @@ pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::Fet
     }
 }
 
-/// What was asked.
-///
-/// # Errors
-/// INVALID_REQUEST, or POSITION_OUT_OF_RANGE below 0.
+/// Parses the request. Fails with INVALID_REQUEST, or with POSITION_OUT_OF_RANGE for a negative position.
 pub fn asked(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSnapshot, ErrorCode> {
     let partition = only(
         &request.topics,
@@ -63,13 +59,12 @@ pub fn asked(request: &snapshot_request::FetchSnapshotRequest) -> Result<FetchSn
     })
 }
 
-/// The answer that refuses the request as a whole.
+/// A response with a top-level error.
 #[must_use]
 pub fn refused(error: ErrorCode) -> snapshot_response::FetchSnapshotResponse {
     snapshot_response::FetchSnapshotResponse { error_code: error.code(), ..Default::default() }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(
     error: ErrorCode,
@@ -108,7 +103,7 @@ pub fn response(
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &snapshot_response::FetchSnapshotResponse) -> Response {
     let partition =

@@ -9,7 +9,6 @@ use super::super::message::{Leadership, Response, UpdateVoter};
 use super::super::voters::{ReplicaKey, Voter};
 use super::{code, endpoint, id_of, leadership};
 
-/// What is sent.
 #[must_use]
 pub fn request(update: &UpdateVoter, cluster_id: &str) -> update_request::UpdateRaftVoterRequest {
     update_request::UpdateRaftVoterRequest {
@@ -27,7 +26,7 @@ pub fn request(update: &UpdateVoter, cluster_id: &str) -> update_request::Update
     }
 }
 
-/// What was asked.
+/// Parses the request.
 #[must_use]
 pub fn asked(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
     UpdateVoter {
@@ -43,7 +42,6 @@ pub fn asked(request: &update_request::UpdateRaftVoterRequest) -> UpdateVoter {
     }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership) -> update_response::UpdateRaftVoterResponse {
     let endpoint = leadership.endpoint.clone().unwrap_or_default();
@@ -60,7 +58,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership) -> update_response::U
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &update_response::UpdateRaftVoterResponse) -> Response {
     let leader = &response.current_leader;

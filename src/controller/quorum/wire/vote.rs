@@ -9,7 +9,6 @@ use super::super::message::{EpochEnd, Leadership, Response, Vote};
 use super::super::voters::ReplicaKey;
 use super::{TOPIC, code, id_of, leadership, only};
 
-/// What is sent.
 #[must_use]
 pub fn request(vote: &Vote, cluster_id: &str) -> vote_request::VoteRequest {
     let partition = vote_request::PartitionData {
@@ -36,7 +35,7 @@ pub fn request(vote: &Vote, cluster_id: &str) -> vote_request::VoteRequest {
     }
 }
 
-/// What was asked.
+/// Parses and validates the request.
 pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
     let partition = only(
         &request.topics,
@@ -51,7 +50,7 @@ pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
         epoch: LeaderEpoch(partition.last_offset_epoch),
         end_offset: Offset(partition.last_offset),
     };
-    // A candidate's own epoch is above that of its log; one that only asks may have the same.
+    // A candidate's epoch is above the last epoch of its log; in a pre-vote they may be equal.
     let is_behind = if partition.pre_vote {
         last.epoch.0 > partition.replica_epoch
     } else {
@@ -69,13 +68,12 @@ pub fn asked(request: &vote_request::VoteRequest) -> Result<Vote, ErrorCode> {
     })
 }
 
-/// The answer that refuses the request as a whole.
+/// A response with a top-level error.
 #[must_use]
 pub fn refused(error: ErrorCode) -> vote_response::VoteResponse {
     vote_response::VoteResponse { error_code: error.code(), ..vote_response::VoteResponse::default() }
 }
 
-/// The answer.
 #[must_use]
 pub fn response(error: ErrorCode, leadership: &Leadership, granted: bool) -> vote_response::VoteResponse {
     let partition = vote_response::PartitionData {
@@ -98,7 +96,7 @@ pub fn response(error: ErrorCode, leadership: &Leadership, granted: bool) -> vot
     }
 }
 
-/// What was answered.
+/// Parses the response.
 #[must_use]
 pub fn answered(response: &vote_response::VoteResponse) -> Response {
     let partition = only(
