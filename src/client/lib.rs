@@ -46,7 +46,7 @@ pub use consumer::{Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, R
 pub use controller::ControllerResponse;
 pub use coordinator::Coordinator;
 pub use error::{BrokerError, ClientError};
-pub use klamm_net::http::{Answered, HttpError, Question, Url};
+pub use klamm_net::http::{HttpError, HttpRequest, HttpResponse, Url};
 pub use klamm_net::outgoing::{
     Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login, Pending,
 };

@@ -55,9 +55,9 @@ pub enum Closed {
 impl Closed {
     /// Whether the cause deserves a warning in the log.
     #[must_use]
-    pub fn is_misbehaviour(&self) -> bool {
+    pub fn is_misbehavior(&self) -> bool {
         match self {
-            Self::Handshake(error) => error.is_misbehaviour(),
+            Self::Handshake(error) => error.is_misbehavior(),
             Self::Frame(_)
             | Self::SlowHandshake(_)
             | Self::Refused(_)
@@ -240,15 +240,15 @@ impl<S: Service> Connection<S> {
             }
             served = true;
         }
-        self.watch.is_unauthenticated = self.service.stranger(&self.session).is_some();
+        self.watch.is_unauthenticated = self.service.unauthenticated(&self.session).is_some();
         served
     }
 
     /// Serves the next frame or run of frames. Returns `false` if none is complete.
     fn serve_next(&mut self, context: &mut Context<'_>) -> Result<bool, FrameError> {
-        let stranger = self.service.stranger(&self.session);
+        let unauthenticated = self.service.unauthenticated(&self.session);
         let frames = self.reader.frames(self.limits.unanswered_max - self.unanswered);
-        if stranger.is_none()
+        if unauthenticated.is_none()
             && let Some(run) = self.service.call_run(&mut self.session, frames)
         {
             for served in run {
@@ -257,7 +257,7 @@ impl<S: Service> Connection<S> {
             }
             return Ok(true);
         }
-        self.reader.allow(stranger.map(|stranger| stranger.frame_bytes));
+        self.reader.allow(unauthenticated.map(|unauthenticated| unauthenticated.frame_bytes));
         let Some(frame) = self.reader.next_frame()? else { return Ok(false) };
         let reply = self.service.call(&mut self.session, frame);
         self.enqueue(context, Served { frames: 1, reply });

@@ -152,7 +152,7 @@ pub trait Service: Send + Sync + 'static {
     fn open(&self, peer: &Peer) -> Self::Session;
 
     /// The limits that apply until the peer has authenticated; `None` afterwards, or if it need not.
-    fn stranger(&self, _: &Self::Session) -> Option<Stranger> {
+    fn unauthenticated(&self, _: &Self::Session) -> Option<Unauthenticated> {
         None
     }
 
@@ -180,7 +180,7 @@ pub trait Service: Send + Sync + 'static {
 
 /// Limits for a peer that has not authenticated. It has [`Limits::first_request_max`] to do so.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stranger {
+pub struct Unauthenticated {
     /// The allowed frame sizes.
     pub frame_bytes: RangeInclusive<usize>,
 }

@@ -195,7 +195,7 @@ pub type Attacher = Arc<dyn Fn(Socket, Peer) + Send + Sync>;
 
 /// Accepts and owns all connections of a node, like Kafka's `SocketServer`.
 #[derive(Debug)]
-pub struct Gate<S> {
+pub struct SocketServer<S> {
     shared: Arc<Shared<S>>,
     /// One clone lives in each connection; closed when the last has ended.
     drained: mpsc::Receiver<()>,
@@ -229,7 +229,7 @@ enum Stop {
     Reading,
 }
 
-impl<S: Service> Gate<S> {
+impl<S: Service> SocketServer<S> {
     pub fn new(
         service: Arc<S>,
         limits: Limits,
@@ -264,7 +264,7 @@ impl<S: Service> Gate<S> {
         serve(&self.shared, socket, peer, None);
     }
 
-    /// A handle for [`Gate::attach`] that tasks can own. It does not delay [`Gate::close`].
+    /// A handle for [`SocketServer::attach`] that tasks can own. It does not delay [`SocketServer::close`].
     #[must_use]
     pub fn attacher(&self) -> Attacher {
         let shared = Arc::downgrade(&self.shared);
@@ -411,7 +411,7 @@ async fn reading_stops(stop: &mut watch::Receiver<Stop>) {
 }
 
 fn log_close(closed: &Closed, peer: &Peer) {
-    if closed.is_misbehaviour() {
+    if closed.is_misbehavior() {
         warn!(peer = &*peer.address, listener = &*peer.listener, "connection closed: {closed}");
     } else {
         debug!(peer = &*peer.address, listener = &*peer.listener, "connection closed: {closed}");

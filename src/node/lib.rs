@@ -27,6 +27,6 @@ pub use bootstrap::client_files::{
 pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
 pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};
 pub use error::{StartError, StopError};
-pub use klamm_server::{AuditFile, AuditLog, AuditTarget, KnowSchemas, NamedSchema};
+pub use klamm_server::{AuditFile, AuditLog, AuditTarget, NamedSchema, SchemaValidator};
 pub use running::{Ready, RunningNode};
 pub use start::NodeOptions;

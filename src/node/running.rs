@@ -11,7 +11,7 @@ use klamm_net::socket::Socket;
 use klamm_net::tls::TlsServer;
 use klamm_security::Principal;
 use klamm_server::{
-    AuditFile, AuditLog, Certificates, ControllerListener, KnowSchemas, MetricsListener, RunningBroker,
+    AuditFile, AuditLog, Certificates, ControllerListener, MetricsListener, RunningBroker, SchemaValidator,
     VerifyTransactions, Work, inter_broker_address,
 };
 use klamm_storage::StorageError;
@@ -160,10 +160,10 @@ impl RunningNode {
         Some((addresses.collect(), core.inter_broker_options.clone()))
     }
 
-    /// See [`RunningBroker::know_schemas_by`].
-    pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
+    /// See [`RunningBroker::set_schema_validator`].
+    pub fn set_schema_validator(&self, known: Arc<dyn SchemaValidator>) {
         if let Some(broker) = self.broker() {
-            broker.know_schemas_by(known);
+            broker.set_schema_validator(known);
         }
     }
 

@@ -10,9 +10,9 @@ use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHEN
 use hyper::{Response, StatusCode};
 use klamm_client::Cluster;
 use klamm_net::http::server::{BodyError, Handler, HttpLimits, HttpPeer, HttpServer, read_body};
-use klamm_net::http::{Question, Url};
+use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{TlsClient, TlsServer};
-use klamm_schemas::registry::{Decision, Method, Refusal, Request};
+use klamm_schemas::registry::{ApiError, Decision, Method, Request};
 use klamm_types::Boxed;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -66,10 +66,10 @@ impl ApiRequest {
 /// A decision taken before the write lock. It is valid while the log is at the same position.
 struct Tentative {
     position: Option<i64>,
-    outcome: Result<Decision, Refusal>,
+    outcome: Result<Decision, ApiError>,
 }
 
-type ApiResult = Result<Value, Refusal>;
+type ApiResult = Result<Value, ApiError>;
 
 impl Handler for Api {
     fn handle(
@@ -145,28 +145,29 @@ impl Api {
         match self.election.leader(&self.cluster).await {
             Leader::Own(term) => self.change(&incoming, term, tentative).await,
             Leader::Other(_) if incoming.is_forwarded => {
-                Err(Refusal::new(50003, "This registry does not write; its election has just changed"))
+                Err(ApiError::new(50003, "This registry does not write; its election has just changed"))
             }
             Leader::Other(url) => self.forward(&url, &incoming).await,
-            Leader::Unknown => Err(Refusal::new(50004, "Leader not known.")),
+            Leader::Unknown => Err(ApiError::new(50004, "Leader not known.")),
         }
     }
 
     /// Parsing and comparing schemas can take long, so it runs outside the runtime's threads.
-    async fn decide(self: &Arc<Self>, incoming: &Arc<ApiRequest>) -> Result<Decision, Refusal> {
+    async fn decide(self: &Arc<Self>, incoming: &Arc<ApiRequest>) -> Result<Decision, ApiError> {
         if !incoming.request().is_parsing() {
             return self.log.state().answer(&incoming.request());
         }
         if incoming.body.len() > SCHEMA_BYTES_MAX {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 42209,
                 format!("The schema is too large: {} bytes", incoming.body.len()),
             ));
         }
         let incoming = Arc::clone(incoming);
         let decided = self.log.examine(move |state| state.answer(&incoming.request())).await;
-        decided
-            .unwrap_or_else(|error| Err(Refusal::new(500, format!("The request cannot be decided: {error}"))))
+        decided.unwrap_or_else(|error| {
+            Err(ApiError::new(500, format!("The request cannot be decided: {error}")))
+        })
     }
 
     async fn change(
@@ -178,12 +179,12 @@ impl Api {
         let mut read_in_term = self.write_lock.lock().await;
         let failed = |error: RegistryError| match &error {
             RegistryError::Unwritable { failure: WriteFailure::TooLarge, why, .. } => {
-                Refusal::new(42209, format!("The schema is too large: {why}"))
+                ApiError::new(42209, format!("The schema is too large: {why}"))
             }
             RegistryError::Unwritable { failure: WriteFailure::TimedOut, why, .. } => {
-                Refusal::new(50002, format!("Register operation timed out: {why}"))
+                ApiError::new(50002, format!("Register operation timed out: {why}"))
             }
-            _ => Refusal::new(50001, format!("Error in the backend data store: {error}")),
+            _ => ApiError::new(50001, format!("Error in the backend data store: {error}")),
         };
         if *read_in_term != Some(term) {
             // The previous leader may have written records that have not been read yet.
@@ -197,7 +198,7 @@ impl Api {
         }?;
         if !decision.records.is_empty() {
             if !self.election.has_lease(&self.cluster) {
-                return Err(Refusal::new(50004, "Leader not known."));
+                return Err(ApiError::new(50004, "Leader not known."));
             }
             // If the write fails or the client disconnects, the records may still arrive. The next request must read them
             // before it assigns an id.
@@ -208,17 +209,17 @@ impl Api {
         Ok(decision.answer)
     }
 
-    async fn authorize(&self, incoming: &ApiRequest, peer: &HttpPeer) -> Result<(), Refusal> {
+    async fn authorize(&self, incoming: &ApiRequest, peer: &HttpPeer) -> Result<(), ApiError> {
         let Some(authenticator) = &self.authenticator else { return Ok(()) };
         let is_writing = incoming.request().is_writing();
         match authenticator.check(&Credentials::new(incoming.authorization.as_deref(), peer)).await {
             Ok(Some(allowed)) if if is_writing { allowed.write } else { allowed.read } => Ok(()),
             Ok(Some(_)) => {
                 let (operation, topic) = (if is_writing { "write to" } else { "read" }, self.log.topic());
-                Err(Refusal::new(40301, format!("The user may not {operation} topic {topic}")))
+                Err(ApiError::new(40301, format!("The user may not {operation} topic {topic}")))
             }
-            Ok(None) => Err(Refusal::new(401, "A name and password of the cluster are needed")),
-            Err(error) => Err(Refusal::new(50001, format!("The login cannot be checked: {error}"))),
+            Ok(None) => Err(ApiError::new(401, "A name and password of the cluster are needed")),
+            Err(error) => Err(ApiError::new(50001, format!("The login cannot be checked: {error}"))),
         }
     }
 
@@ -227,13 +228,14 @@ impl Api {
         &self,
         request: hyper::Request<Incoming>,
         peer: &HttpPeer,
-    ) -> Result<ApiRequest, Refusal> {
+    ) -> Result<ApiRequest, ApiError> {
         let (head, body) = request.into_parts();
         let name = if head.method == hyper::Method::HEAD { "GET" } else { head.method.as_str() };
-        let method = Method::of_name(name).ok_or_else(|| Refusal::new(405, "HTTP 405 Method Not Allowed"))?;
+        let method =
+            Method::of_name(name).ok_or_else(|| ApiError::new(405, "HTTP 405 Method Not Allowed"))?;
         let accepted = head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("*/*");
         if !["json", "*/*", "application/*", "text/plain"].iter().any(|known| accepted.contains(known)) {
-            return Err(Refusal::new(406, "HTTP 406 Not Acceptable"));
+            return Err(ApiError::new(406, "HTTP 406 Not Acceptable"));
         }
         let mut incoming = ApiRequest {
             method,
@@ -247,10 +249,10 @@ impl Api {
         let body = read_body(body, BODY_BYTES_MAX, BODY_TIMEOUT, &**self.cluster.clock()).await;
         incoming.body = body.map_err(|error| match error {
             BodyError::TooLong => {
-                Refusal::new(413, format!("The body is longer than {BODY_BYTES_MAX} bytes"))
+                ApiError::new(413, format!("The body is longer than {BODY_BYTES_MAX} bytes"))
             }
-            BodyError::TimedOut => Refusal::new(408, "HTTP 408 Request Timeout"),
-            BodyError::Broken(error) => Refusal::new(400, format!("The body does not arrive: {error}")),
+            BodyError::TimedOut => ApiError::new(408, "HTTP 408 Request Timeout"),
+            BodyError::Broken(error) => ApiError::new(400, format!("The body does not arrive: {error}")),
         })?;
         Ok(incoming)
     }
@@ -265,12 +267,16 @@ impl Api {
         if let Some(authorization) = &incoming.authorization {
             fields.push(("Authorization", authorization));
         }
-        let request =
-            Question { method: incoming.method.name(), path: &target, fields: &fields, body: &incoming.body };
+        let request = HttpRequest {
+            method: incoming.method.name(),
+            path: &target,
+            fields: &fields,
+            body: &incoming.body,
+        };
         let tls = self.forwarding_tls.as_ref();
-        let response = url.ask(&request, tls, BODY_BYTES_MAX, &**self.cluster.clock()).await;
+        let response = url.send(&request, tls, BODY_BYTES_MAX, &**self.cluster.clock()).await;
         let response = response.map_err(|error| {
-            Refusal::new(50003, format!("Error while forwarding the request to the leader {url}: {error}"))
+            ApiError::new(50003, format!("Error while forwarding the request to the leader {url}: {error}"))
         })?;
         let body: Value = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
         if response.status < 300 {
@@ -279,6 +285,6 @@ impl Api {
         }
         let code = body.get("error_code").and_then(Value::as_u64).and_then(|code| u32::try_from(code).ok());
         let message = body.get("message").and_then(Value::as_str).unwrap_or_default();
-        Err(Refusal::new(code.unwrap_or(u32::from(response.status)), message))
+        Err(ApiError::new(code.unwrap_or(u32::from(response.status)), message))
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use klamm_controller::Controller;
 use klamm_coordinator::share::state::StateApi;
 use klamm_net::frames::Frames;
-use klamm_net::{Peer, Reply, Served, Service, Stranger};
+use klamm_net::{Peer, Reply, Served, Service, Unauthenticated};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
@@ -188,8 +188,8 @@ impl Service for Broker {
         Session::new(peer.clone(), &self.authenticator).with_quotas(&self.quotas).counted_in(&self.census)
     }
 
-    fn stranger(&self, session: &Session) -> Option<Stranger> {
-        session.stranger()
+    fn unauthenticated(&self, session: &Session) -> Option<Unauthenticated> {
+        session.unauthenticated()
     }
 
     fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames) -> Option<Vec<Served>> {

@@ -51,6 +51,6 @@ pub use self::request::call::Call;
 pub use self::running_broker::{
     AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work, abbreviated_list,
 };
-pub use self::schema_check::{KnowSchemas, NamedSchema};
+pub use self::schema_check::{NamedSchema, SchemaValidator};
 pub use self::tasks::leaderless;
 pub use self::transactions::verifier::{PendingVerification, VerifyTransactions};

@@ -13,7 +13,7 @@ pub struct NamedSchema<'a> {
     pub header: Option<&'a [u8]>,
 }
 
-pub trait KnowSchemas: Send + Sync {
+pub trait SchemaValidator: Send + Sync {
     /// Why the record is invalid; `None` if it names a schema of the topic's subject.
     fn objection(&self, named: &NamedSchema<'_>) -> Option<String>;
 }
@@ -21,7 +21,7 @@ pub trait KnowSchemas: Send + Sync {
 /// The validator reads the schemas topic through the broker, so it is set only after producers can connect.
 #[derive(Default)]
 pub(crate) struct SchemaCheck {
-    pub(crate) known: OnceLock<Arc<dyn KnowSchemas>>,
+    pub(crate) known: OnceLock<Arc<dyn SchemaValidator>>,
     is_awaited: AtomicBool,
 }
 

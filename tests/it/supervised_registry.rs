@@ -11,7 +11,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_config::{KeyStore, Password, ServerVerification, Source, TlsSettings, TrustStore};
-use klamm_net::http::{Question, Url};
+use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{Authority, TlsClient};
 use klamm_storage::checkpoint::CLEAN_SHUTDOWN_FILE;
 use klamm_types::{Clock as _, SystemClock};
@@ -148,8 +148,9 @@ impl Client {
     async fn send(&self, method: &str, path: &str, body: &str) -> Option<(u16, Value)> {
         let fields: Vec<_> =
             self.authorization.iter().map(|value| ("Authorization", value.as_str())).collect();
-        let request = Question { method, path, fields: &fields, body: body.as_bytes() };
-        let response = self.url.ask(&request, self.tls.as_ref(), 1 << 20, &*SystemClock::new()).await.ok()?;
+        let request = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
+        let response =
+            self.url.send(&request, self.tls.as_ref(), 1 << 20, &*SystemClock::new()).await.ok()?;
         Some((response.status, serde_json::from_slice(&response.body).unwrap()))
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_client::{Answered, ClientConfig, Cluster, Question, TlsClient, Url};
+use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_types::Clock;
@@ -158,9 +158,9 @@ impl Registry {
         if !body.is_empty() {
             fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
         }
-        let question = Question { method, path, fields: &fields, body: body.as_bytes() };
-        let answered = self.url.ask(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
-        let Answered { status, body, .. } = answered.with_context(|| {
+        let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
+        let answered = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
+        let HttpResponse { status, body, .. } = answered.with_context(|| {
             format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
                  one", self.url)
         })?;

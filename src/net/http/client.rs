@@ -26,7 +26,7 @@ use crate::tls::TlsClient;
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
-pub struct Question<'a> {
+pub struct HttpRequest<'a> {
     pub method: &'a str,
     /// Appended to the URL's path. Percent-encoded, with the query; empty or beginning with `/`.
     pub path: &'a str,
@@ -36,7 +36,7 @@ pub struct Question<'a> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answered {
+pub struct HttpResponse {
     pub status: u16,
     /// The target of a redirect.
     pub location: String,
@@ -88,24 +88,24 @@ impl Url {
         clock: &dyn Clock,
     ) -> Result<Vec<u8>, HttpError> {
         let request =
-            Question { method: "GET", path: "", fields: &[("Accept", "application/json")], body: b"" };
-        match self.ask(&request, tls, bytes_max, clock).await? {
-            Answered { status: 200, body, .. } => Ok(body),
-            Answered { status: status @ 300..=399, location, .. } => {
+            HttpRequest { method: "GET", path: "", fields: &[("Accept", "application/json")], body: b"" };
+        match self.send(&request, tls, bytes_max, clock).await? {
+            HttpResponse { status: 200, body, .. } => Ok(body),
+            HttpResponse { status: status @ 300..=399, location, .. } => {
                 Err(HttpError::Redirect { status, location })
             }
-            Answered { status, .. } => Err(HttpError::Status(status)),
+            HttpResponse { status, .. } => Err(HttpError::Status(status)),
         }
     }
 
     /// Sends a request and returns the response, whatever its status. `tls` is used for `https` only.
-    pub async fn ask(
+    pub async fn send(
         &self,
-        request: &Question<'_>,
+        request: &HttpRequest<'_>,
         tls: Option<&Arc<TlsClient>>,
         bytes_max: usize,
         clock: &dyn Clock,
-    ) -> Result<Answered, HttpError> {
+    ) -> Result<HttpResponse, HttpError> {
         let request = self.build(request)?;
         tokio::select! {
             response = async { exchange(self.connect(tls).await?, request, bytes_max).await } => response,
@@ -113,7 +113,7 @@ impl Url {
         }
     }
 
-    fn build(&self, request: &Question<'_>) -> Result<Request<Full<Bytes>>, HttpError> {
+    fn build(&self, request: &HttpRequest<'_>) -> Result<Request<Full<Bytes>>, HttpError> {
         let target = match request.path {
             "" => self.path.clone(),
             path => self.path.trim_end_matches('/').to_owned() + path,
@@ -141,7 +141,7 @@ async fn exchange(
     stream: Box<dyn Stream>,
     request: Request<Full<Bytes>>,
     bytes_max: usize,
-) -> Result<Answered, HttpError> {
+) -> Result<HttpResponse, HttpError> {
     let (mut sender, connection) =
         http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream)).await?;
     let response = sender.send_request(request);
@@ -153,11 +153,11 @@ async fn exchange(
     }
 }
 
-async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<Answered, HttpError> {
+async fn read(response: Response<Incoming>, bytes_max: usize) -> Result<HttpResponse, HttpError> {
     let (head, mut incoming) = response.into_parts();
     let location = head.headers.get(LOCATION).and_then(|value| value.to_str().ok()).unwrap_or_default();
     let mut response =
-        Answered { status: head.status.as_u16(), location: location.to_owned(), body: Vec::new() };
+        HttpResponse { status: head.status.as_u16(), location: location.to_owned(), body: Vec::new() };
     if head.status.is_redirection() {
         return Ok(response);
     }

@@ -6,5 +6,5 @@ pub mod pages;
 pub mod server;
 mod url;
 
-pub use client::{Answered, HttpError, Question};
+pub use client::{HttpError, HttpRequest, HttpResponse};
 pub use url::Url;

@@ -111,7 +111,7 @@ impl SupervisedRegistry {
             Event::Exited => return Err(RegistryStartError::Failed(child.reap().await)),
         }
         // The child has waited for the index to reach the end of the topic.
-        node.know_schemas_by(Arc::<Subjects>::clone(&supervisor.subjects));
+        node.set_schema_validator(Arc::<Subjects>::clone(&supervisor.subjects));
         let ((stop, stopped), mut supervising) = (oneshot::channel(), JoinSet::new());
         supervising.spawn(async move {
             supervisor.supervise(child, stopped).await;

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tracing::warn;
 
 use super::upstream::Upstream;
-use crate::{KnowSchemas, NamedSchema};
+use crate::{NamedSchema, SchemaValidator};
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
@@ -76,7 +76,7 @@ impl Subjects {
     }
 }
 
-impl KnowSchemas for Subjects {
+impl SchemaValidator for Subjects {
     fn objection(&self, named: &NamedSchema<'_>) -> Option<String> {
         self.index.read().violation(named.topic, named.is_key, named.bytes, named.header)
     }

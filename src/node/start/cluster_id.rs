@@ -15,9 +15,9 @@ use bytes::Bytes;
 use klamm_config::{ControllerAddress, QuorumConfig};
 use klamm_controller::describe_cluster;
 use klamm_net::frames::REQUEST_BYTES_MIN;
-use klamm_net::listener::Gate;
+use klamm_net::listener::SocketServer;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use klamm_net::{Answer, Peer, Reply, Service, Stranger};
+use klamm_net::{Answer, Peer, Reply, Service, Unauthenticated};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::vote_request::VoteRequest;
 use klamm_protocol::{ApiKey, ErrorCode};
@@ -47,7 +47,7 @@ pub(super) struct ClusterIdDiscovery {
     prepared: Prepared,
     listeners: Option<ControllerListeners>,
     /// Open while the voters are queried.
-    gate: Option<Gate<PendingClusterId>>,
+    gate: Option<SocketServer<PendingClusterId>>,
     state: State,
 }
 
@@ -269,8 +269,8 @@ impl Service for PendingClusterId {
         Arc::new(peer.clone())
     }
 
-    fn stranger(&self, _: &Arc<Peer>) -> Option<Stranger> {
-        Some(Stranger { frame_bytes: REQUEST_BYTES_MIN..=REQUEST_BYTES_MAX })
+    fn unauthenticated(&self, _: &Arc<Peer>) -> Option<Unauthenticated> {
+        Some(Unauthenticated { frame_bytes: REQUEST_BYTES_MIN..=REQUEST_BYTES_MAX })
     }
 
     fn call(self: &Arc<Self>, peer: &mut Arc<Peer>, frame: Bytes) -> Reply {

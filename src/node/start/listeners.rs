@@ -6,7 +6,7 @@ use klamm_config::{AdvertisedListener, BrokerConfig, ListenAddress};
 use klamm_metadata::BrokerEndpoint;
 use klamm_net::Service;
 use klamm_net::budget::Budget;
-use klamm_net::listener::{Gate, Listener};
+use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
 use klamm_server::{Certificates, ControllerRuntime, connection_limits};
@@ -97,11 +97,11 @@ impl ControllerListeners {
         service: Arc<S>,
         config: &BrokerConfig,
         clock: &Arc<dyn Clock>,
-    ) -> Gate<S> {
+    ) -> SocketServer<S> {
         let limits = connection_limits::of_each(config);
         let quotas =
             ConnectionQuotas::new(Arc::clone(clock), ConnectionLimits::none(), AddressRates::default());
-        let gate = Gate::new(service, limits, quotas, Budget::new(usize::MAX / 2), Arc::clone(clock));
+        let gate = SocketServer::new(service, limits, quotas, Budget::new(usize::MAX / 2), Arc::clone(clock));
         let _inside = self.runtime.enter();
         self.bound.drain(..).for_each(|listener| gate.open(listener));
         gate

@@ -38,7 +38,7 @@ pub struct NodeOptions {
     pub disk: Arc<dyn Disk>,
     /// `false` for the embedded broker, whose connections are only attached.
     pub listens: bool,
-    /// Whether [`RunningNode::know_schemas_by`] follows the start.
+    /// Whether [`RunningNode::set_schema_validator`] follows the start.
     pub awaits_schemas: bool,
 }
 

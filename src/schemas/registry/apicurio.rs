@@ -9,7 +9,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Decision, Method, Refusal, Request, State, Subject};
+use super::{ApiError, Decision, Method, Request, State, Subject};
 
 const DEFAULT_GROUP: &str = "default";
 
@@ -35,7 +35,7 @@ fn subject_name(group: &str, id: &str) -> String {
 }
 
 /// -1 if the client names no version.
-fn version_number(version: &Value) -> Result<i32, Refusal> {
+fn version_number(version: &Value) -> Result<i32, ApiError> {
     version.as_str().map_or(Ok(-1), super::read::version_number)
 }
 
@@ -46,7 +46,7 @@ fn references(answer: &Value) -> Value {
 }
 
 /// Converts the body that creates an artifact to that of a registration.
-fn registration(creation: &Value) -> Result<Value, Refusal> {
+fn registration(creation: &Value) -> Result<Value, ApiError> {
     let (version, content) = (&creation["firstVersion"]["version"], &creation["firstVersion"]["content"]);
     let mut references = Vec::new();
     for it in content["references"].as_array().into_iter().flatten() {
@@ -66,7 +66,7 @@ fn registration(creation: &Value) -> Result<Value, Refusal> {
 
 impl State {
     /// Serves `path`, which is relative to `/apis/registry/v3`.
-    pub(super) fn answer_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn answer_apicurio(&self, path: &[&str], request: &Request<'_>) -> Result<Decision, ApiError> {
         let is_resolved = request.parameter("references").is_some_and(|how| how == "DEREFERENCE");
         let asked = Request { query: if is_resolved { "format=resolved" } else { "" }, ..*request };
         let answer = match (request.method, path) {
@@ -91,7 +91,7 @@ impl State {
                 }
             }
             _ => {
-                return Err(Refusal::new(
+                return Err(ApiError::new(
                     404,
                     "Of Apicurio's API this registry has only what serializers and deserializers need",
                 ));
@@ -105,17 +105,18 @@ impl State {
     }
 
     /// `POST /groups/GROUP/artifacts`. A schema that the artifact already has creates no new version.
-    fn create_artifact(&self, group: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
+    fn create_artifact(&self, group: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let creation = Value::from(request.object()?);
-        let id =
-            creation["artifactId"].as_str().ok_or_else(|| Refusal::new(400, "The body has no artifactId"))?;
+        let id = creation["artifactId"]
+            .as_str()
+            .ok_or_else(|| ApiError::new(400, "The body has no artifactId"))?;
         let artifact = self.artifact(group, id, request);
         if request.parameter("ifExists").is_none_or(|then| then == "FAIL")
             && self.version(&artifact.subject, -1).is_some()
         {
             let what =
                 format!("Artifact '{id}' exists already; ifExists=FIND_OR_CREATE_VERSION adds a version");
-            return Err(Refusal::new(409, what));
+            return Err(ApiError::new(409, what));
         }
         let body = registration(&creation)?.to_string();
         let mut decision =
@@ -126,11 +127,11 @@ impl State {
     }
 
     /// `POST /search/versions`: the newest version of an artifact that has the schema in the body.
-    fn search_versions(&self, request: &Request<'_>) -> Result<Value, Refusal> {
+    fn search_versions(&self, request: &Request<'_>) -> Result<Value, ApiError> {
         let group = request.parameter("groupId").unwrap_or_else(|| DEFAULT_GROUP.to_owned());
         let id = request
             .parameter("artifactId")
-            .ok_or_else(|| Refusal::new(400, "A search needs an artifactId"))?;
+            .ok_or_else(|| ApiError::new(400, "A search needs an artifactId"))?;
         let artifact = self.artifact(&group, &id, request);
         let text = String::from_utf8_lossy(request.body);
         // The schema comes without references and metadata: it is looked up with those of each version.

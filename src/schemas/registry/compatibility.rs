@@ -6,7 +6,7 @@ use super::register::SubmittedSchema;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{State, Version};
-use super::{Refusal, Subject, contracts};
+use super::{ApiError, Subject, contracts};
 use crate::difference::Sides;
 use crate::parsed::Parsed;
 
@@ -68,7 +68,7 @@ impl State {
         subject: &str,
         version: Option<&str>,
         request: &Request<'_>,
-    ) -> Result<Decision, Refusal> {
+    ) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
         let settings = self.settings_of(&subject);
         let earlier: Vec<_> = match version.map(super::read::version_number).transpose()? {
@@ -78,7 +78,7 @@ impl State {
                 let found = self.versions(&subject, false).find(|(at, _)| *at == number);
                 let is_known = self.subjects.contains_key(subject.full());
                 vec![found.ok_or_else(|| {
-                    if is_known { Refusal::no_version(number) } else { Refusal::no_subject(subject.full()) }
+                    if is_known { ApiError::no_version(number) } else { ApiError::no_subject(subject.full()) }
                 })?]
             }
         };

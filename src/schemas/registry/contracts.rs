@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::Value;
 
-use super::Refusal;
+use super::ApiError;
 use crate::difference::Difference;
 use crate::parsed::Parsed;
 
@@ -25,7 +25,7 @@ pub(super) fn has_rule_type(rule_set: &Value, wanted: &str) -> bool {
 }
 
 /// Rejects rules that no client could run.
-pub(super) fn check_rules(rule_set: &Value) -> Result<(), Refusal> {
+pub(super) fn check_rules(rule_set: &Value) -> Result<(), ApiError> {
     for (phase, modes) in PHASES {
         let mut names = HashSet::new();
         for (at, rule) in rules(rule_set, phase).iter().enumerate() {
@@ -38,7 +38,7 @@ pub(super) fn check_rules(rule_set: &Value) -> Result<(), Refusal> {
                 }
                 _ => continue,
             };
-            return Err(Refusal::new(42210, format!("Invalid rule set: {phase}[{at}] {why}")));
+            return Err(ApiError::new(42210, format!("Invalid rule set: {phase}[{at}] {why}")));
         }
     }
     Ok(())

@@ -7,11 +7,11 @@
 mod apicurio;
 mod compatibility;
 mod contracts;
+mod error;
 mod index;
 mod names;
 mod read;
 mod records;
-mod refusal;
 mod register;
 mod remove;
 mod requests;
@@ -20,10 +20,10 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use error::ApiError;
 pub use index::SubjectIndex;
 pub use names::Subject;
 pub use records::{Key, Record};
-pub use refusal::Refusal;
 pub use requests::{Decision, Method, Request};
 pub use settings::Level;
 pub use state::{Reference, State, Stored};

@@ -1,6 +1,6 @@
 //! Subject names. A name that begins with `:.CONTEXT:` belongs to that context; each context has its own ids.
 
-use super::Refusal;
+use super::ApiError;
 
 /// Matches any context.
 const WILDCARD: &str = ":*:";
@@ -40,10 +40,10 @@ impl Subject {
     }
 
     /// Rejects control characters and reserved names.
-    pub fn valid(name: &str) -> Result<Self, Refusal> {
+    pub fn valid(name: &str) -> Result<Self, ApiError> {
         let subject = Self::new(name);
         if name.chars().any(char::is_control) || subject.short() == "__GLOBAL" {
-            return Err(Refusal::new(
+            return Err(ApiError::new(
                 42208,
                 format!("The specified subject '{}' is not a valid.", name.escape_debug()),
             ));

@@ -7,16 +7,16 @@ use serde_json::{Map, Value, json};
 use super::names::has_prefix;
 use super::requests::Request;
 use super::state::{IdEntry, State, Stored, Version};
-use super::{Refusal, Subject, contracts};
+use super::{ApiError, Subject, contracts};
 use crate::prefix::{guid_of_text, guid_text};
 
 /// A version as clients write it; -1 is the latest.
-pub(super) fn version_number(text: &str) -> Result<i32, Refusal> {
+pub(super) fn version_number(text: &str) -> Result<i32, ApiError> {
     match text {
         "latest" => Ok(-1),
         text => text.parse().ok().filter(|number| *number == -1 || *number > 0).ok_or_else(|| {
             let what = "Allowed values are between [1, 2^31-1] and the string \"latest\"";
-            Refusal::new(42202, format!("The specified version '{text}' is not a valid version id. {what}"))
+            ApiError::new(42202, format!("The specified version '{text}' is not a valid version id. {what}"))
         }),
     }
 }
@@ -53,11 +53,11 @@ impl State {
     }
 
     /// `GET /subjects/SUBJECT/versions`.
-    pub(super) fn list_versions(&self, subject: &str, request: &Request<'_>) -> Result<Value, Refusal> {
+    pub(super) fn list_versions(&self, subject: &str, request: &Request<'_>) -> Result<Value, ApiError> {
         let subject = Subject::new(subject);
         let (with_deleted, only_deleted) = (request.is_set("deleted"), request.is_set("deletedOnly"));
         if self.versions(&subject, with_deleted || only_deleted).next().is_none() {
-            return Err(Refusal::no_subject(subject.full()));
+            return Err(ApiError::no_subject(subject.full()));
         }
         let all = self.versions(&subject, with_deleted || only_deleted);
         Ok(request
@@ -70,7 +70,7 @@ impl State {
         subject: &str,
         version: &str,
         request: &Request<'_>,
-    ) -> Result<(Subject, i32, &Version), Refusal> {
+    ) -> Result<(Subject, i32, &Version), ApiError> {
         let wanted = version_number(version)?;
         let with_deleted = request.is_set("deleted");
         let subject = Subject::new(subject);
@@ -85,8 +85,8 @@ impl State {
             }
         }
         match self.versions(&subject, with_deleted).next() {
-            Some(_) => Err(Refusal::no_version(wanted)),
-            None => Err(Refusal::no_subject(subject.full())),
+            Some(_) => Err(ApiError::no_version(wanted)),
+            None => Err(ApiError::no_subject(subject.full())),
         }
     }
 
@@ -96,7 +96,7 @@ impl State {
         subject: &str,
         version: &str,
         request: &Request<'_>,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, ApiError> {
         let (subject, number, version) = self.find_version(subject, version, request)?;
         let mut entity = entity(subject.full(), number, version);
         entity["schema"] = self.text(subject.context(), &version.schema, request)?;
@@ -104,7 +104,7 @@ impl State {
     }
 
     /// `GET /subjects/SUBJECT/metadata?key=K&value=V`: the latest version whose metadata has these properties.
-    pub(super) fn get_by_metadata(&self, subject: &str, request: &Request<'_>) -> Result<Value, Refusal> {
+    pub(super) fn get_by_metadata(&self, subject: &str, request: &Request<'_>) -> Result<Value, ApiError> {
         let subject = Subject::new(subject);
         let (keys, values) = (request.parameters("key"), request.parameters("value"));
         let has_all = |version: &Version| {
@@ -115,11 +115,11 @@ impl State {
             !keys.is_empty() && keys.iter().zip(&values).all(has)
         };
         if self.versions(&subject, request.is_set("deleted")).next().is_none() {
-            return Err(Refusal::no_subject(subject.full()));
+            return Err(ApiError::no_subject(subject.full()));
         }
         let found =
             self.versions(&subject, request.is_set("deleted")).rev().find(|(_, version)| has_all(version));
-        let (number, version) = found.ok_or_else(Refusal::no_schema)?;
+        let (number, version) = found.ok_or_else(ApiError::no_schema)?;
         Ok(entity(subject.full(), number, version))
     }
 
@@ -160,7 +160,7 @@ impl State {
     }
 
     /// The text in the format that the request asks for, where the schema has it.
-    fn text(&self, context: &str, schema: &Stored, request: &Request<'_>) -> Result<Value, Refusal> {
+    fn text(&self, context: &str, schema: &Stored, request: &Request<'_>) -> Result<Value, ApiError> {
         let formatted = match request.parameter("format").filter(|format| !format.is_empty()) {
             Some(format) => self.parse(context, schema, false)?.formatted(&format)?,
             None => None,
@@ -169,9 +169,9 @@ impl State {
     }
 
     /// Finds a schema in the context of the `subject` parameter; without one, in the default context first.
-    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &IdEntry), Refusal> {
-        let missing = || Refusal::new(40403, format!("Schema {id} not found"));
-        let number: i32 = id.parse().map_err(|_| Refusal::new(404, "HTTP 404 Not Found"))?;
+    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &IdEntry), ApiError> {
+        let missing = || ApiError::new(40403, format!("Schema {id} not found"));
+        let number: i32 = id.parse().map_err(|_| ApiError::new(404, "HTTP 404 Not Found"))?;
         let subject = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
         let of = |context: &str| self.ids.get(context).and_then(|ids| ids.by_id.get(&number));
         let has_subject = |known: &&IdEntry| {
@@ -198,7 +198,7 @@ impl State {
         id: &str,
         part: Option<&str>,
         request: &Request<'_>,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, ApiError> {
         let (id, known) = self.by_id(id, request)?;
         let is_alive = |(subject, number): &&(String, i32)| {
             let version = self.subjects.get(subject).and_then(|all| all.get(number));
@@ -229,7 +229,7 @@ impl State {
                     |(subject, version): &(String, i32)| json!({ "subject": subject, "version": version });
                 Ok(request.page(versions().map(one)))
             }
-            Some(_) => Err(Refusal::new(404, "HTTP 404 Not Found")),
+            Some(_) => Err(ApiError::new(404, "HTTP 404 Not Found")),
         }
     }
 
@@ -239,7 +239,7 @@ impl State {
         guid: &str,
         part: Option<&str>,
         request: &Request<'_>,
-    ) -> Result<Value, Refusal> {
+    ) -> Result<Value, ApiError> {
         let wanted = guid_of_text(guid);
         let found: Vec<_> = self
             .ids
@@ -247,7 +247,7 @@ impl State {
             .filter_map(|(context, ids)| Some((context, *ids.by_guid.get(&wanted?)?)))
             .collect();
         let &(context, id) =
-            found.first().ok_or_else(|| Refusal::new(40403, format!("Schema {guid} not found")))?;
+            found.first().ok_or_else(|| ApiError::new(40403, format!("Schema {guid} not found")))?;
         match part {
             None => {
                 let mut answer = Map::new();
@@ -264,7 +264,7 @@ impl State {
                 };
                 Ok(found.iter().map(|(name, id)| json!({ "context": context(name), "id": id })).collect())
             }
-            Some(_) => Err(Refusal::new(404, "HTTP 404 Not Found")),
+            Some(_) => Err(ApiError::new(404, "HTTP 404 Not Found")),
         }
     }
 }

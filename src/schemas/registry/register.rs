@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{Reference, SchemaEntry, State, Stored, Version};
-use super::{Key, Record, Refusal, Subject};
+use super::{ApiError, Key, Record, Subject};
 use crate::Kind;
 use crate::parsed::Parsed;
 use crate::prefix::guid_text;
@@ -20,7 +20,7 @@ pub(super) struct SubmittedSchema {
 }
 
 impl SubmittedSchema {
-    pub(super) fn read(request: &Request<'_>) -> Result<Self, Refusal> {
+    pub(super) fn read(request: &Request<'_>) -> Result<Self, ApiError> {
         let body = request.object()?;
         let text = |key: &str| body.get(key).and_then(Value::as_str);
         for (key, what) in [("schema", "a string"), ("schemaType", "a string"), ("references", "a list")] {
@@ -28,7 +28,7 @@ impl SubmittedSchema {
                 value.is_null() || if what == "a list" { value.is_array() } else { value.is_string() }
             };
             if !body.get(key).is_none_or(is_such) {
-                return Err(Refusal::invalid_schema(format_args!("{key:?} must be {what}")));
+                return Err(ApiError::invalid_schema(format_args!("{key:?} must be {what}")));
             }
         }
         let number = |key: &str| {
@@ -38,12 +38,12 @@ impl SubmittedSchema {
         let kind = match text("schemaType") {
             None | Some("") => Kind::Avro,
             Some(name) => Kind::of_name(name)
-                .ok_or_else(|| Refusal::invalid_schema(format_args!("there is no schema type {name:?}")))?,
+                .ok_or_else(|| ApiError::invalid_schema(format_args!("there is no schema type {name:?}")))?,
         };
         let references = body.get("references").and_then(Value::as_array).into_iter().flatten();
         let read = |value: &Value| {
             let what = "a reference has a name, a subject and a version";
-            Reference::read(value).ok_or_else(|| Refusal::invalid_schema(what))
+            Reference::read(value).ok_or_else(|| ApiError::invalid_schema(what))
         };
         let part = |key: &str| body.get(key).filter(|part| !part.is_null()).cloned();
         body.get("ruleSet").map(super::contracts::check_rules).transpose()?;
@@ -69,10 +69,10 @@ impl State {
         asked: SubmittedSchema,
         is_normal: bool,
         is_new: bool,
-    ) -> Result<(Stored, Parsed), Refusal> {
+    ) -> Result<(Stored, Parsed), ApiError> {
         let mut schema = asked.schema;
         if schema.text.trim().is_empty() {
-            return Err(Refusal::new(42201, "Empty schema"));
+            return Err(ApiError::new(42201, "Empty schema"));
         }
         for reference in schema.references.iter_mut().filter(|reference| reference.version == -1) {
             let newest = self.versions(&self.referred(subject.context(), reference), false).next_back();
@@ -111,27 +111,27 @@ impl State {
     }
 
     /// `POST /subjects/SUBJECT`: the version that has the schema.
-    pub(super) fn look_up(&self, subject: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn look_up(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
         let with_deleted = request.is_set("deleted");
         if self.versions(&subject, with_deleted).next().is_none() {
-            return Err(Refusal::no_subject(subject.full()));
+            return Err(ApiError::no_subject(subject.full()));
         }
         let asked = SubmittedSchema::read(request)?;
         let (schema, _) = self.canonical(&subject, asked, self.is_normal(&subject, request), false)?;
-        let id = self.known_id(&subject, &schema).ok_or_else(Refusal::no_schema)?;
+        let id = self.known_id(&subject, &schema).ok_or_else(ApiError::no_schema)?;
         let found = self.versions(&subject, with_deleted).rev().find(|(_, version)| version.id == id);
-        let (number, version) = found.ok_or_else(Refusal::no_schema)?;
+        let (number, version) = found.ok_or_else(ApiError::no_schema)?;
         Ok(super::read::entity(subject.full(), number, version).into())
     }
 
     /// `POST /subjects/SUBJECT/versions`.
-    pub(super) fn register(&self, subject: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn register(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let subject = Subject::valid(subject)?;
         let mut asked = SubmittedSchema::read(request)?;
         let mode = self.mode_of(&subject);
         let name = subject.full();
-        let refused = |what: &str| Refusal::not_permitted(format!("Subject {name} is {what} mode"));
+        let refused = |what: &str| ApiError::not_permitted(format!("Subject {name} is {what} mode"));
         match asked.id {
             _ if mode.is_read_only() => return Err(refused("in read-only")),
             Some(_) if !mode.is_import() => return Err(refused("not in import")),
@@ -154,7 +154,7 @@ impl State {
             let incompatibilities =
                 self.incompatibilities(&subject, (&parsed, schema.metadata.as_ref()), &earlier, &settings);
             if !incompatibilities.is_empty() {
-                return Err(Refusal::new(
+                return Err(ApiError::new(
                     409,
                     format!(
                         "Schema being registered is incompatible with an earlier schema for subject \"{name}\", details: [{}]",
@@ -167,7 +167,7 @@ impl State {
         let next = after(last.unwrap_or(0), "version")?;
         let number = match number {
             Some(number) if mode.is_import() || number == next => number,
-            Some(_) => return Err(Refusal::invalid_schema("the version is not one more than the last one")),
+            Some(_) => return Err(ApiError::invalid_schema("the version is not one more than the last one")),
             None => next,
         };
         let id = match (known, id) {
@@ -178,7 +178,7 @@ impl State {
         if let Some((_, other)) = earlier.iter().find(|(at, other)| *at == number && other.id != id) {
             let what =
                 format!("Version {number} of subject {name} has id {}, not {id}; delete it first", other.id);
-            return Err(Refusal::new(42207, what));
+            return Err(ApiError::new(42207, what));
         }
         // An id keeps the text with which it was first registered.
         let kept = self.schema(subject.context(), id).filter(|_| known.is_some());
@@ -190,10 +190,10 @@ impl State {
     }
 
     /// An id can never be reassigned to another schema.
-    fn check_id(&self, subject: &Subject, id: i32, schema: &Stored) -> Result<i32, Refusal> {
+    fn check_id(&self, subject: &Subject, id: i32, schema: &Stored) -> Result<i32, ApiError> {
         match self.schema(subject.context(), id) {
             Some(other) if other.text != schema.text => {
-                Err(Refusal::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
+                Err(ApiError::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
             }
             _ => Ok(id),
         }
@@ -224,8 +224,8 @@ impl State {
 }
 
 /// The next id or version; an import may have taken the last one.
-fn after(last: i32, what: &str) -> Result<i32, Refusal> {
-    last.checked_add(1).ok_or_else(|| Refusal::not_permitted(format!("There is no {what} after {last}")))
+fn after(last: i32, what: &str) -> Result<i32, ApiError> {
+    last.checked_add(1).ok_or_else(|| ApiError::not_permitted(format!("There is no {what} after {last}")))
 }
 
 fn answer(version: i32, id: i32, guid: Uuid) -> Value {

@@ -4,7 +4,7 @@ use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
 use super::state::{State, Version};
-use super::{Key, Record, Refusal, Subject};
+use super::{ApiError, Key, Record, Subject};
 
 impl State {
     /// The ids of schemas that refer to a version and are not deleted.
@@ -26,17 +26,17 @@ impl State {
         all.filter(|(_, known)| is_alive(known)).map(|(id, _)| *id).collect()
     }
 
-    fn check_removable(&self, subject: &Subject, numbers: &[i32]) -> Result<(), Refusal> {
+    fn check_removable(&self, subject: &Subject, numbers: &[i32]) -> Result<(), ApiError> {
         let name = subject.full();
         if self.mode_of(subject).is_read_only() {
-            return Err(Refusal::not_permitted(format!("Subject {name} is in read-only mode")));
+            return Err(ApiError::not_permitted(format!("Subject {name} is in read-only mode")));
         }
         match numbers.iter().find(|number| !self.referring(name, **number).is_empty()) {
             Some(number) => {
                 let what = format!(
                     "One or more references exist to the schema {{subject={name}, version={number}}}."
                 );
-                Err(Refusal::new(42206, what))
+                Err(ApiError::new(42206, what))
             }
             None => Ok(()),
         }
@@ -56,19 +56,19 @@ impl State {
     }
 
     /// `DELETE /subjects/SUBJECT`.
-    pub(super) fn delete_subject(&self, subject: &str, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn delete_subject(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
         let name = subject.full();
         let is_permanent = request.is_set("permanent");
-        let Some(all) = self.subjects.get(name) else { return Err(Refusal::no_subject(name)) };
+        let Some(all) = self.subjects.get(name) else { return Err(ApiError::no_subject(name)) };
         let is_alive = all.values().any(|version| !version.is_deleted);
         if !is_permanent && !is_alive {
             let what = format!("Subject '{name}' was soft deleted. Set permanent=true to delete permanently");
-            return Err(Refusal::new(40404, what));
+            return Err(ApiError::new(40404, what));
         }
         if is_permanent && is_alive {
             let what = format!("Subject '{name}' was not deleted first before being permanently deleted");
-            return Err(Refusal::new(40405, what));
+            return Err(ApiError::new(40405, what));
         }
         let numbers: Vec<i32> = self.versions(&subject, is_permanent).map(|(number, _)| number).collect();
         self.check_removable(&subject, &numbers)?;
@@ -89,7 +89,7 @@ impl State {
         subject: &str,
         version: &str,
         request: &Request<'_>,
-    ) -> Result<Decision, Refusal> {
+    ) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
         let name = subject.full();
         let is_permanent = request.is_set("permanent");
@@ -99,19 +99,20 @@ impl State {
             wanted => self.versions(&subject, true).find(|(number, _)| *number == wanted),
         };
         let is_known = self.subjects.contains_key(name);
-        let (number, found) = found
-            .ok_or_else(|| if is_known { Refusal::no_version(wanted) } else { Refusal::no_subject(name) })?;
+        let (number, found) = found.ok_or_else(|| {
+            if is_known { ApiError::no_version(wanted) } else { ApiError::no_subject(name) }
+        })?;
         if !is_permanent && found.is_deleted {
             let what = format!(
                 "Subject '{name}' Version {version} was soft deleted. Set permanent=true to delete permanently"
             );
-            return Err(Refusal::new(40406, what));
+            return Err(ApiError::new(40406, what));
         }
         if is_permanent && !found.is_deleted {
             let what = format!(
                 "Subject '{name}' Version {version} was not deleted first before being permanently deleted"
             );
-            return Err(Refusal::new(40407, what));
+            return Err(ApiError::new(40407, what));
         }
         self.check_removable(&subject, &[number])?;
         let key = Key::Schema { subject: name.to_owned(), version: number };
@@ -124,14 +125,14 @@ impl State {
     }
 
     /// `DELETE /contexts/CONTEXT`: one without subjects.
-    pub(super) fn delete_context(&self, context: &str) -> Result<Decision, Refusal> {
+    pub(super) fn delete_context(&self, context: &str) -> Result<Decision, ApiError> {
         let context = format!(".{}", context.trim_matches(':').trim_start_matches('.'));
         if !self.contexts.contains(&context) {
-            return Err(Refusal::new(404, format!("Context '{context}' not found.")));
+            return Err(ApiError::new(404, format!("Context '{context}' not found.")));
         }
         let beginning = format!(":{context}:");
         if self.subjects.keys().any(|subject| subject.starts_with(&beginning)) {
-            return Err(Refusal::new(42211, format!("The specified context '{context}' is not empty.")));
+            return Err(ApiError::new(42211, format!("The specified context '{context}' is not empty.")));
         }
         Ok(Decision {
             records: vec![Record { key: Key::Context(context), value: None }],

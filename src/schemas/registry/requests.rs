@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Record, Refusal, State, Subject};
+use super::{ApiError, Record, State, Subject};
 use crate::{Kind, percent};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,11 +75,11 @@ impl Request<'_> {
         all.skip(number("offset").unwrap_or(0)).take(limit).collect()
     }
 
-    pub(super) fn object(&self) -> Result<Map<String, Value>, Refusal> {
+    pub(super) fn object(&self) -> Result<Map<String, Value>, ApiError> {
         match serde_json::from_slice(self.body) {
             Ok(Value::Object(object)) => Ok(object),
-            Ok(_) => Err(Refusal::new(400, "The body is no JSON object")),
-            Err(error) => Err(Refusal::new(400, format!("The body is no JSON: {error}"))),
+            Ok(_) => Err(ApiError::new(400, "The body is no JSON object")),
+            Err(error) => Err(ApiError::new(400, format!("The body is no JSON: {error}"))),
         }
     }
 
@@ -108,10 +108,10 @@ impl Request<'_> {
     }
 
     /// The decoded path segments after the context.
-    fn steps(&self) -> Result<Vec<String>, Refusal> {
+    fn steps(&self) -> Result<Vec<String>, ApiError> {
         let step = |step: &str| {
             String::from_utf8(percent::decode(step))
-                .map_err(|_| Refusal::new(42208, format!("The name {step} is not coded as UTF-8")))
+                .map_err(|_| ApiError::new(42208, format!("The name {step} is not coded as UTF-8")))
         };
         self.split_context().1.split('/').map(step).collect()
     }
@@ -137,7 +137,7 @@ impl Request<'_> {
 
 impl State {
     /// Decides a request against this state, without changing it.
-    pub fn answer(&self, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub fn answer(&self, request: &Request<'_>) -> Result<Decision, ApiError> {
         let path = self.path(request)?;
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         match (request.method, &path[..]) {
@@ -160,7 +160,7 @@ impl State {
             }
             (Method::Delete, ["contexts", context]) => self.delete_context(context),
             (Method::Get, path) => Ok(self.get(path, request)?.into()),
-            _ => Err(Refusal::new(405, "HTTP 405 Method Not Allowed")),
+            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
         }
     }
 
@@ -171,7 +171,7 @@ impl State {
     }
 
     /// The path segments, with the subject resolved.
-    fn path(&self, request: &Request<'_>) -> Result<Vec<String>, Refusal> {
+    fn path(&self, request: &Request<'_>) -> Result<Vec<String>, ApiError> {
         let mut steps = request.steps()?;
         let (at, subject) = match steps.iter().map(String::as_str).collect::<Vec<_>>()[..] {
             ["subjects", name, ..] => (1, self.resolve_subject(name, request)),
@@ -189,7 +189,7 @@ impl State {
         Ok(steps)
     }
 
-    fn get(&self, path: &[&str], request: &Request<'_>) -> Result<Value, Refusal> {
+    fn get(&self, path: &[&str], request: &Request<'_>) -> Result<Value, ApiError> {
         Ok(match path {
             [""] => json!({}),
             ["subjects"] => self.list_subjects(request),
@@ -213,7 +213,7 @@ impl State {
                 let others = self.contexts.iter().map(String::as_str);
                 request.page(std::iter::once(".").chain(others).map(|context| json!(context)))
             }
-            _ => return Err(Refusal::new(404, "HTTP 404 Not Found")),
+            _ => return Err(ApiError::new(404, "HTTP 404 Not Found")),
         })
     }
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::requests::{Decision, Request};
-use super::{Key, Record, Refusal, State, Subject};
+use super::{ApiError, Key, Record, State, Subject};
 
 /// A compatibility level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -168,7 +168,7 @@ impl State {
     }
 
     /// `GET`, `PUT` and `DELETE` of `/config` and `/config/SUBJECT`.
-    pub(super) fn config(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn config(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, ApiError> {
         let scope = subject.map(|subject| Subject::new(subject).full().to_owned());
         let of_all = || self.settings_of(&Subject::new(""));
         let own = self.settings.get(&scope);
@@ -179,7 +179,7 @@ impl State {
                     Ok(self.settings_of(&Subject::new(subject)).answer().into())
                 }
                 (Some(_), Some(own)) => Ok(own.answer().into()),
-                (Some(subject), None) => Err(Refusal::new(
+                (Some(subject), None) => Err(ApiError::new(
                     40408,
                     format!("Subject '{subject}' does not have subject-level compatibility configured"),
                 )),
@@ -190,7 +190,7 @@ impl State {
             }
             "DELETE" => {
                 let before = match (&scope, own) {
-                    (Some(subject), None) => return Err(Refusal::no_subject(subject)),
+                    (Some(subject), None) => return Err(ApiError::no_subject(subject)),
                     (Some(_), Some(own)) => own.answer(),
                     (None, _) => of_all().answer(),
                 };
@@ -200,11 +200,11 @@ impl State {
                     answer: before,
                 })
             }
-            _ => Err(Refusal::new(405, "HTTP 405 Method Not Allowed")),
+            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
         }
     }
 
-    fn set_config(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, Refusal> {
+    fn set_config(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, ApiError> {
         let body = request.object()?;
         ["defaultRuleSet", "overrideRuleSet"]
             .iter()
@@ -217,7 +217,7 @@ impl State {
             if key == "compatibilityLevel" && value.as_str().and_then(Level::of_name).is_none() {
                 let names: Vec<_> = Level::names().collect();
                 let what = format!("Invalid compatibility level. Valid values are {}", names.join(", "));
-                return Err(Refusal::new(42203, what));
+                return Err(ApiError::new(42203, what));
             }
             let value = match value.as_str() {
                 Some(level) if key == "compatibilityLevel" => json!(level.to_uppercase()),
@@ -237,16 +237,16 @@ impl State {
         Ok(Decision { records: vec![record], answer: body.into() })
     }
 
-    fn check_writable(&self, subject: Option<&str>) -> Result<(), Refusal> {
+    fn check_writable(&self, subject: Option<&str>) -> Result<(), ApiError> {
         if self.mode_of(&Subject::new(subject.unwrap_or_default())).is_read_only() {
             let what = format!("Subject {} is in read-only mode", subject.unwrap_or("null"));
-            return Err(Refusal::not_permitted(what));
+            return Err(ApiError::not_permitted(what));
         }
         Ok(())
     }
 
     /// `GET`, `PUT` and `DELETE` of `/mode` and `/mode/SUBJECT`.
-    pub(super) fn mode(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, Refusal> {
+    pub(super) fn mode(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, ApiError> {
         let scope = subject.map(|subject| Subject::new(subject).full().to_owned());
         let own = self.modes.get(&scope).copied();
         let said = |mode: Mode| json!({ "mode": mode.name() });
@@ -259,26 +259,26 @@ impl State {
                 }
                 None => {
                     let what = format!("Subject '{subject}' does not have subject-level mode configured");
-                    Err(Refusal::new(40409, what))
+                    Err(ApiError::new(40409, what))
                 }
             },
             ("PUT", _) => self.set_mode(scope, request),
             ("DELETE", _) => {
                 let before = match (&scope, own) {
-                    (Some(subject), None) => return Err(Refusal::no_subject(subject)),
+                    (Some(subject), None) => return Err(ApiError::no_subject(subject)),
                     _ => said(own.unwrap_or(Mode::ReadWrite)),
                 };
                 Ok(Decision { records: vec![Record { key: Key::Mode(scope), value: None }], answer: before })
             }
-            _ => Err(Refusal::new(405, "HTTP 405 Method Not Allowed")),
+            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
         }
     }
 
-    fn set_mode(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, Refusal> {
+    fn set_mode(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, ApiError> {
         let body = request.object()?;
         let mode = body.get("mode").and_then(Value::as_str).and_then(Mode::of_name).ok_or_else(|| {
             let names = MODES.map(|(name, _)| name).join(", ");
-            Refusal::new(42204, format!("Invalid mode. Valid values are {names}"))
+            ApiError::new(42204, format!("Invalid mode. Valid values are {names}"))
         })?;
         let subject = Subject::new(scope.as_deref().unwrap_or_default());
         let mut records = Vec::new();
@@ -291,7 +291,7 @@ impl State {
             let mut versions =
                 self.subjects.iter().filter(|(name, _)| is_within(name)).flat_map(|(_, all)| all.values());
             if versions.any(|version| !version.is_deleted) {
-                return Err(Refusal::not_permitted("Cannot import since found existing subjects"));
+                return Err(ApiError::not_permitted("Cannot import since found existing subjects"));
             }
             let key = Key::ClearSubject(scope.clone().unwrap_or_default());
             records.push(Record { key, value: Some(json!({ "subject": scope })) });

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::records::{Key, SchemaValue, is_cleared_by, last_deleted_version};
 use super::settings::{Mode, Settings};
-use super::{Refusal, Subject};
+use super::{ApiError, Subject};
 use crate::parsed::{Parsed, Referenced};
 use crate::{Invalid, Kind, REFERENCES_MAX};
 
@@ -325,7 +325,7 @@ impl ReferenceCollector<'_> {
     }
 }
 
-impl From<Invalid> for Refusal {
+impl From<Invalid> for ApiError {
     fn from(error: Invalid) -> Self {
         Self::invalid_schema(error)
     }

@@ -28,7 +28,7 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{Codec, Compression};
 use klamm_types::{LeaderEpoch, duration_of_ms};
 use parking_lot::{Mutex, RwLock};
-pub use shard::{Asked, Effects, Shard, ShardContext, Step};
+pub use shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 pub use slot::{Slot, code_of as code_for_clients};
 use tokio::sync::Notify;
 pub use topics::MIN_IN_SYNC;
@@ -181,7 +181,7 @@ impl<S: Shard> Coordinators<S> {
     ) -> PendingOutcome<S::Response> {
         let slot = id.map_err(ErrorCode::from).and_then(|id| self.slot_of(id.name()));
         match slot {
-            Ok(slot) => slot.ask(Asked { token: self.next_token(), client, version, request }),
+            Ok(slot) => slot.ask(ShardRequest { token: self.next_token(), client, version, request }),
             Err(code) => PendingOutcome::Now(Err(code)),
         }
     }
@@ -194,7 +194,7 @@ impl<S: Shard> Coordinators<S> {
     ) -> Vec<PendingOutcome<S::Response>> {
         let ask = |slot: Arc<Slot<S>>| {
             let (token, client) = (self.next_token(), Client::default());
-            slot.ask(Asked { token, client, version, request: request() })
+            slot.ask(ShardRequest { token, client, version, request: request() })
         };
         self.all().into_iter().map(ask).collect()
     }

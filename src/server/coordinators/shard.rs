@@ -74,7 +74,7 @@ pub struct ShardContext<'a> {
 pub enum Step<'a, S: Shard> {
     /// Its log has been replayed.
     Loaded,
-    Handle(Asked<S::Request>),
+    Handle(ShardRequest<S::Request>),
     /// Its deadline has come.
     Tick,
     /// Remove state that has been unused for too long.
@@ -85,7 +85,7 @@ pub enum Step<'a, S: Shard> {
     Hear(S::Event),
 }
 
-pub struct Asked<R> {
+pub struct ShardRequest<R> {
     /// Identifies the response in [`Effects`].
     pub token: Token,
     pub client: Client,

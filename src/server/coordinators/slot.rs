@@ -14,7 +14,7 @@ use tokio::sync::{Notify, oneshot};
 use tracing::error;
 
 use super::backoff::{Backoff, Trigger};
-use super::shard::{Asked, Effects, Shard, ShardContext, Step};
+use super::shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 use super::{Coordinators, Outcome, PendingOutcome, load, now_of};
 use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
@@ -126,14 +126,14 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Handles a request. Its records are in the log when this returns; the response may come later.
-    pub(super) fn ask(self: &Arc<Self>, asked: Asked<S::Request>) -> PendingOutcome<S::Response> {
+    pub(super) fn ask(self: &Arc<Self>, asked: ShardRequest<S::Request>) -> PendingOutcome<S::Response> {
         self.submit_if(asked, |_| Ok(()))
     }
 
     /// Like [`Slot::ask`], but first calls `admits` under the shard's lock, so that no write comes in between.
     pub fn submit_if(
         self: &Arc<Self>,
-        asked: Asked<S::Request>,
+        asked: ShardRequest<S::Request>,
         admits: impl FnOnce(&Partition) -> Result<(), PartitionError>,
     ) -> PendingOutcome<S::Response> {
         let token = asked.token;

@@ -10,7 +10,7 @@ use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{Offset, random, task};
 
 use super::share_state_changes;
-use crate::coordinators::{Asked, Coordinators, Effects, Shard, ShardContext, Slot, Step, codec_of};
+use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step, codec_of};
 use crate::inter_broker::internal_producer::setting;
 use crate::share::Persister;
 
@@ -58,7 +58,7 @@ impl Shard for klamm_coordinator::Shard {
         };
         let effects = match step {
             Step::Loaded => self.loaded(surroundings),
-            Step::Handle(Asked { token, client, version, request }) => self
+            Step::Handle(ShardRequest { token, client, version, request }) => self
                 .handle(surroundings, klamm_coordinator::ClientRequest { token, client, version, request }),
             Step::Tick => self.tick(surroundings).unwrap_or_default(),
             Step::Expire => self.expire(surroundings),

@@ -11,7 +11,7 @@ use klamm_storage::VerificationGuard;
 use klamm_types::ProducerId;
 
 use super::GroupCoordinator;
-use crate::coordinators::{Asked, PendingOutcome};
+use crate::coordinators::{PendingOutcome, ShardRequest};
 
 /// A transaction marker, ready to append.
 pub struct EndOfTransaction {
@@ -50,7 +50,7 @@ impl GroupCoordinator {
         };
         let producer = (commit.producer_id, commit.producer_epoch);
         let request = Request::TxnOffsetCommit(commit);
-        let asked = Asked { token: self.next_token(), client, version, request };
+        let asked = ShardRequest { token: self.next_token(), client, version, request };
         slot.submit_if(asked, |partition| match guard {
             Some(guard) => partition.check_verified(producer, guard),
             None => Ok(()),

@@ -46,7 +46,7 @@ const LATEST_TIERED: (i64, i16) = (-5, 9);
 const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
 
 /// Timestamp, offset and leader epoch; each may be unknown.
-type Found = Option<(i64, Offset, LeaderEpoch)>;
+type OffsetLookup = Option<(i64, Offset, LeaderEpoch)>;
 
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
@@ -83,7 +83,7 @@ fn look_up(
     topic: Result<AuthorizedTopic<'_>, ErrorCode>,
     asked: &ListOffsetsPartition,
     reader: Reader,
-) -> Result<Found, ErrorCode> {
+) -> Result<OffsetLookup, ErrorCode> {
     let topic = topic?;
     check_special(asked.timestamp, reader.version)?;
     let partition = core.partition(topic, asked.partition_index)?;
@@ -120,7 +120,7 @@ fn offset_for(
     log: &mut Log,
     timestamp: i64,
     reader: Reader,
-) -> Result<Found, PartitionError> {
+) -> Result<OffsetLookup, PartitionError> {
     const NO_TIME: i64 = -1;
     let end = match reader.isolation {
         _ if reader.is_replica => log.log_end_offset(),
@@ -142,14 +142,14 @@ fn offset_for(
 }
 
 /// The record that was found, unless it is not yet visible to the reader.
-fn below(end: Offset, found: Option<TimestampOffset>) -> Found {
+fn below(end: Offset, found: Option<TimestampOffset>) -> OffsetLookup {
     let found = found.filter(|found| found.offset < end)?;
     Some((found.timestamp_ms, found.offset, found.leader_epoch))
 }
 
 fn response_of(
     partition_index: i32,
-    answer: Result<Found, ErrorCode>,
+    answer: Result<OffsetLookup, ErrorCode>,
     version: i16,
 ) -> ListOffsetsPartitionResponse {
     let mut response = ListOffsetsPartitionResponse {

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use klamm_net::listener::Gate;
+use klamm_net::listener::SocketServer;
 use tokio::runtime::{Builder, EnterGuard, Runtime};
 
 use super::ControllerService;
@@ -38,7 +38,7 @@ impl Drop for ControllerRuntime {
 }
 
 pub struct ControllerListener {
-    pub gate: Gate<ControllerService>,
+    pub gate: SocketServer<ControllerService>,
     pub runtime: ControllerRuntime,
 }
 

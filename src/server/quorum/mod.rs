@@ -15,7 +15,7 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
 use klamm_metadata::authorization::authorizer_of;
-use klamm_net::{Peer, Reply, Service, Stranger};
+use klamm_net::{Peer, Reply, Service, Unauthenticated};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
@@ -159,8 +159,8 @@ impl Service for ControllerService {
         Session::new(peer.clone(), &self.authenticator)
     }
 
-    fn stranger(&self, session: &Session) -> Option<Stranger> {
-        session.stranger()
+    fn unauthenticated(&self, session: &Session) -> Option<Unauthenticated> {
+        session.unauthenticated()
     }
 
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_net::frames::REQUEST_BYTES_MIN;
-use klamm_net::{Answer, Peer, Piece, Reply, Stranger};
+use klamm_net::{Answer, Peer, Piece, Reply, Unauthenticated};
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
 use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
@@ -39,7 +39,7 @@ pub(crate) struct SaslSession {
 }
 
 enum State {
-    Stranger,
+    Unauthenticated,
     Authenticating(Authenticating),
     Authenticated(Authenticated),
     /// The final response is pending; the connection closes after it.
@@ -82,19 +82,23 @@ impl SaslSession {
     /// The state of a new connection; `None` if its listener requires no authentication.
     pub(crate) fn begin(authenticator: &Arc<Authenticator>, peer: &Peer) -> Option<Box<Self>> {
         let listener = Arc::clone(authenticator.rules.of(&peer.listener)?);
-        Some(Box::new(Self { authenticator: Arc::clone(authenticator), listener, state: State::Stranger }))
+        Some(Box::new(Self {
+            authenticator: Arc::clone(authenticator),
+            listener,
+            state: State::Unauthenticated,
+        }))
     }
 
     /// The frame size limits that apply until the client has authenticated.
-    pub(crate) fn stranger(&self) -> Option<Stranger> {
+    pub(crate) fn unauthenticated(&self) -> Option<Unauthenticated> {
         let is_bare = match &self.state {
             State::Authenticated(_) => return None,
             State::Authenticating(Authenticating { before: Some(_), .. }) => return None,
             State::Authenticating(proving) => proving.is_bare,
-            State::Stranger | State::Refused => false,
+            State::Unauthenticated | State::Refused => false,
         };
         let min = if is_bare { 0 } else { REQUEST_BYTES_MIN };
-        Some(Stranger { frame_bytes: min..=self.authenticator.rules.receive_bytes_max })
+        Some(Unauthenticated { frame_bytes: min..=self.authenticator.rules.receive_bytes_max })
     }
 
     /// Handles SASL frames, and closes the connection for requests that require authentication first.
@@ -103,9 +107,9 @@ impl SaslSession {
         match std::mem::replace(&mut self.state, State::Refused) {
             State::Refused => SaslOutcome::Answered(Reply::Now(Answer::Silence)),
             State::Authenticating(proving) => self.authenticate(proving, peer, frame),
-            State::Stranger => match api_key(frame) {
+            State::Unauthenticated => match api_key(frame) {
                 Some(ApiKey::ApiVersions) => {
-                    self.state = State::Stranger;
+                    self.state = State::Unauthenticated;
                     SaslOutcome::Passed
                 }
                 Some(ApiKey::SaslHandshake) => self.handshake(None, peer, frame),

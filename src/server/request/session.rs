@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_net::{Peer, Stranger};
+use klamm_net::{Peer, Unauthenticated};
 use tracing::debug;
 
 use super::call::Call;
@@ -46,8 +46,8 @@ impl Session {
 
     /// The limits that apply until the client has authenticated, if it has to.
     #[must_use]
-    pub fn stranger(&self) -> Option<Stranger> {
-        self.login.as_ref()?.stranger()
+    pub fn unauthenticated(&self) -> Option<Unauthenticated> {
+        self.login.as_ref()?.unauthenticated()
     }
 
     /// Whether requests can go straight to the log: authentication is current, there are no quotas, and no append is

@@ -14,7 +14,7 @@ use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
 use klamm_net::Peer;
 use klamm_net::budget::Budget;
-use klamm_net::listener::{Attacher, Gate, Listener};
+use klamm_net::listener::{Attacher, Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_security::quotas::AddressRates;
@@ -34,7 +34,7 @@ use crate::broker::Broker;
 use crate::coordinators;
 use crate::core::Core;
 use crate::metrics::MetricsSource;
-use crate::schema_check::KnowSchemas;
+use crate::schema_check::SchemaValidator;
 use crate::tasks::flusher::Flusher;
 use crate::tasks::replica_directories::{self, PendingAssignments};
 use crate::tasks::{cleaner, housekeeping, isr, mover};
@@ -57,7 +57,7 @@ pub struct BrokerOptions {
     pub calls: OutgoingOptions,
     pub authenticator: Arc<Authenticator>,
     pub connection_limits: ConnectionLimits,
-    /// Whether the caller will call [`RunningBroker::know_schemas_by`].
+    /// Whether the caller will call [`RunningBroker::set_schema_validator`].
     pub awaits_schemas: bool,
     /// The client listeners: bound, but not yet accepting.
     pub listeners: Vec<Listener>,
@@ -82,7 +82,7 @@ impl From<JoinError> for BrokerError {
 /// A broker that serves clients. Dropping it without [`RunningBroker::stop`] is an unclean shutdown.
 pub struct RunningBroker {
     broker: Arc<Broker>,
-    gate: Gate<Broker>,
+    gate: SocketServer<Broker>,
     flusher: Flusher,
     /// Aborted at shutdown.
     tasks: Vec<JoinHandle<()>>,
@@ -108,7 +108,8 @@ impl RunningBroker {
         let limits = connection_limits::of_each(&config);
         let budget =
             Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize));
-        let gate = Gate::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
+        let gate =
+            SocketServer::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
         let mut running = Self { broker, gate, flusher, tasks: Vec::new(), workers: Vec::new() };
         let is_standalone = !core.controller.is_member();
         let mut assignments = PendingAssignments::default();
@@ -182,7 +183,7 @@ impl RunningBroker {
     }
 
     /// Sets the validator for topics with schema validation. Only the first call takes effect.
-    pub fn know_schemas_by(&self, known: Arc<dyn KnowSchemas>) {
+    pub fn set_schema_validator(&self, known: Arc<dyn SchemaValidator>) {
         let _ = self.broker.schemas.known.set(known);
     }
 

@@ -14,7 +14,8 @@ use klamm_types::Offset;
 use tokio::task::spawn_blocking;
 
 use crate::coordinators::{
-    Asked, Coordinators, Effects, MIN_IN_SYNC, PendingOutcome, Shard, ShardContext, Slot, Step, codec_of,
+    Coordinators, Effects, MIN_IN_SYNC, PendingOutcome, Shard, ShardContext, ShardRequest, Slot, Step,
+    codec_of,
 };
 use crate::inter_broker::internal_producer::setting;
 
@@ -77,7 +78,7 @@ impl Shard for state::Shard {
         let (mut records, mut answers, mut errands) = (Vec::new(), Vec::new(), Vec::new());
         match step {
             Step::Loaded => self.loaded(&around),
-            Step::Handle(Asked { token, request, .. }) => {
+            Step::Handle(ShardRequest { token, request, .. }) => {
                 let (record, answer) = self.handle(&around, request);
                 records.extend(record);
                 answers.push((token, answer));

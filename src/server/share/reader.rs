@@ -54,13 +54,13 @@ pub(super) struct Reader<'a> {
     end_offset: i64,
     stretch: Option<Stretch>,
     /// The batches found so far, by last offset.
-    found: BTreeMap<i64, Found>,
+    found: BTreeMap<i64, LocatedBatch>,
     sent: Vec<Region>,
     failure: Option<Failure>,
     scratch: Scratch,
 }
 
-struct Found {
+struct LocatedBatch {
     batch: LogBatch,
     header: BatchHeader,
     region: Region,
@@ -140,12 +140,12 @@ impl<'a> Reader<'a> {
     }
 
     fn cut(&self, batch: LogBatch, offsets: &[RangeInclusive<i64>]) -> Option<Region> {
-        let Found { header, region, .. } = self.found.get(&batch.last)?;
+        let LocatedBatch { header, region, .. } = self.found.get(&batch.last)?;
         let excerpt = self.slot.excerpts.cut(&self.slot.partition, (header, region), offsets);
         excerpt.or_else(|| Some(region.clone()))
     }
 
-    fn find(&mut self, offset: i64) -> Result<Option<Found>, Failure> {
+    fn find(&mut self, offset: i64) -> Result<Option<LocatedBatch>, Failure> {
         if let Some(stretch) = self.stretch.as_mut().filter(|stretch| stretch.next_offset == offset)
             && let Some(found) = stretch.next_batch()?
         {
@@ -245,7 +245,7 @@ impl ShareLog for Reader<'_> {
 
 impl Stretch {
     /// `None` if no complete batch is left.
-    fn next_batch(&mut self) -> Result<Option<Found>, Failure> {
+    fn next_batch(&mut self) -> Result<Option<LocatedBatch>, Failure> {
         if self.rest.len() < BATCH_HEADER_SIZE {
             return Ok(None);
         }
@@ -265,7 +265,7 @@ impl Stretch {
         self.front = self.front.slice(size.min(self.front.len())..);
         (self.next_offset, self.size_before) = (last + 1, size);
         let is_skipped = header.is_control() || header.record_count == 0 || self.is_aborted(&header);
-        Ok(Some(Found { batch: LogBatch { first, last, size, is_skipped }, header, region }))
+        Ok(Some(LocatedBatch { batch: LogBatch { first, last, size, is_skipped }, header, region }))
     }
 
     fn is_aborted(&self, header: &BatchHeader) -> bool {

@@ -15,7 +15,9 @@ use klamm_types::{Offset, task};
 
 use super::marker_sender::MarkerSender;
 use super::producer_ids::ProducerIds;
-use crate::coordinators::{Asked, Coordinators, Effects, MIN_IN_SYNC, Shard, ShardContext, Slot, Step};
+use crate::coordinators::{
+    Coordinators, Effects, MIN_IN_SYNC, Shard, ShardContext, ShardRequest, Slot, Step,
+};
 use crate::groups::GroupCoordinator;
 use crate::inter_broker::internal_producer::setting;
 
@@ -90,7 +92,7 @@ impl Shard for transactions::Shard {
         };
         let effects = match step {
             Step::Loaded => self.loaded(surroundings),
-            Step::Handle(Asked { token, client, version, request }) => {
+            Step::Handle(ShardRequest { token, client, version, request }) => {
                 self.handle(surroundings, transactions::ClientRequest { token, client, version, request })
             }
             Step::Tick => self.tick(surroundings).unwrap_or_default(),

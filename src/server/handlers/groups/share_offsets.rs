@@ -32,7 +32,7 @@ const LAG_FROM: i16 = 1;
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The partitions of one topic to describe.
-struct Wanted {
+struct RequestedTopic {
     name: Str,
     /// `None` if the topic does not exist.
     topic: Outcome<Option<Arc<Topic>>>,
@@ -68,7 +68,7 @@ async fn wanted(
     broker: &Arc<Broker>,
     authorization: &Authorization,
     asked: AskedGroup,
-) -> Outcome<Vec<Wanted>> {
+) -> Outcome<Vec<RequestedTopic>> {
     check_served(&broker.core)?;
     let allowed = authorization.group(Operation::Describe, &asked.group_id)?;
     let image = broker.core.image();
@@ -77,7 +77,7 @@ async fn wanted(
             let allowed =
                 authorization.topic(Operation::Describe, &asked.topic_name).map_err(ErrorCode::from);
             let topic = allowed.map(|allowed| image.topic(allowed.name()).cloned());
-            Wanted { name: asked.topic_name, topic, partitions: asked.partitions }
+            RequestedTopic { name: asked.topic_name, topic, partitions: asked.partitions }
         });
         return Ok(named.collect());
     }
@@ -89,7 +89,7 @@ async fn wanted(
     let seen = all.iter().filter_map(|(topic_id, partitions)| {
         let topic = image.topic_by_id(topic_id)?;
         authorization.allows(Operation::Describe, (ResourceType::Topic, topic.name.as_str())).then(|| {
-            Wanted {
+            RequestedTopic {
                 name: topic.name.as_str().into(),
                 topic: Ok(Some(Arc::clone(topic))),
                 partitions: partitions.to_vec(),
@@ -102,7 +102,7 @@ async fn wanted(
 async fn describe_topics(
     broker: &Arc<Broker>,
     group_id: &str,
-    wanted: &[Wanted],
+    wanted: &[RequestedTopic],
     version: i16,
 ) -> Vec<DescribedTopic> {
     let group: Arc<str> = group_id.into();
@@ -123,7 +123,7 @@ async fn describe_topics(
     topics.collect()
 }
 
-impl Wanted {
+impl RequestedTopic {
     fn known(&self) -> Option<&Topic> {
         self.topic.as_ref().ok()?.as_deref()
     }

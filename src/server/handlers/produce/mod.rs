@@ -71,7 +71,7 @@ pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result
 }
 
 /// A requested topic that the client is authorized to write to.
-struct Found {
+struct TopicLookup {
     /// Its local partitions, unless it has none here yet.
     here: Option<Arc<Topic>>,
     name: Str,
@@ -146,7 +146,7 @@ impl Job {
         }
     }
 
-    fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<Found, Failure> {
+    fn find_topic(&self, broker: &Broker, data: &TopicProduceData) -> Result<TopicLookup, Failure> {
         let (authorization, partitions) = (&self.call.authorization, data.partition_data.len());
         let (here, name) = if self.call.version < TOPIC_IDS_FROM {
             let name = authorization.topic_with(Operation::Write, &data.name, partitions)?;
@@ -167,10 +167,10 @@ impl Job {
             let message = format!("cannot append to internal topic {name}");
             return Err(Failure::new(ErrorCode::InvalidTopicException, message));
         }
-        Ok(Found { here, name })
+        Ok(TopicLookup { here, name })
     }
 
-    fn take_partition(&self, broker: &Broker, topic: &Found, data: &PartitionProduceData) -> State {
+    fn take_partition(&self, broker: &Broker, topic: &TopicLookup, data: &PartitionProduceData) -> State {
         let Some(Records::Inline(batch)) = &data.records else {
             return State::Refused(Failure::new(
                 ErrorCode::InvalidRecord,

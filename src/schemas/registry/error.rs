@@ -3,12 +3,12 @@
 use serde_json::{Value, json};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ApiError {
     pub code: u32,
     pub message: String,
 }
 
-impl Refusal {
+impl ApiError {
     #[must_use]
     pub fn new(code: u32, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
