@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_config::ListenAddress;
 use klamm_net::budget::Budget;
-use klamm_net::listener::{Gate, Listener};
+use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_net::{Answer, Limits, Peer, Piece, Reply, Service};
@@ -67,7 +67,7 @@ impl Service for Echo {
 }
 
 struct Fixture {
-    gate: Gate<Echo>,
+    gate: SocketServer<Echo>,
     echo: Arc<Echo>,
     clock: Arc<ManualClock>,
     budget: Budget,
@@ -78,7 +78,7 @@ fn fixture(limits: Limits) -> Fixture {
     let clock_handle: Arc<dyn Clock> = Arc::<ManualClock>::clone(&clock);
     let one_each = ConnectionLimits { per_ip_max: 1, ..ConnectionLimits::none() };
     let quotas = ConnectionQuotas::new(Arc::clone(&clock_handle), one_each, AddressRates::default());
-    let gate = Gate::new(Arc::clone(&echo), limits, quotas, budget.clone(), clock_handle);
+    let gate = SocketServer::new(Arc::clone(&echo), limits, quotas, budget.clone(), clock_handle);
     Fixture { gate, echo, clock, budget }
 }
 

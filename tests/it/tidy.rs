@@ -21,7 +21,7 @@ const PURE: &[(&str, &[&str])] = &[
         "controller",
         &[
             "controller/lib.rs",
-            "controller/driver.rs",
+            "controller/member/standalone.rs",
             "controller/forward.rs",
             "controller/member/mod.rs",
             "controller/member/peers.rs",

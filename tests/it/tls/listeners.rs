@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_config::{BrokerConfig, Layers, ListenAddress};
 use klamm_net::budget::Budget;
-use klamm_net::listener::{Gate, Listener};
+use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::tls::TlsServer;
 use klamm_net::{Answer, Limits, Peer, Piece, Reply, Service};
@@ -104,9 +104,9 @@ impl Service for Mirror {
     }
 }
 
-fn mirror(config: &BrokerConfig, clock: Arc<dyn Clock>) -> (Gate<Mirror>, String) {
+fn mirror(config: &BrokerConfig, clock: Arc<dyn Clock>) -> (SocketServer<Mirror>, String) {
     let quotas = ConnectionQuotas::new(Arc::clone(&clock), ConnectionLimits::none(), AddressRates::default());
-    let gate = Gate::new(Arc::new(Mirror), Limits::default(), quotas, Budget::new(1 << 20), clock);
+    let gate = SocketServer::new(Arc::new(Mirror), Limits::default(), quotas, Budget::new(1 << 20), clock);
     let tls = TlsServer::new(&config.tls["SSL"], &|path| std::fs::read(path)).unwrap();
     let listener = Listener::bind("SSL", &ListenAddress::parse("127.0.0.1:0").unwrap(), 50).unwrap();
     let address = listener.address().to_string();
