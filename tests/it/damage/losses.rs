@@ -136,7 +136,7 @@ fn an_index_with_entries_tells_of_a_last_segment_that_is_lost_after_a_crash() {
 fn an_emptied_metadata_folder_is_damage() {
     let dir = sound();
     empty_folder(&dir.path().join("__cluster_metadata-0"));
-    assert!(on(dir.path(), "topics list", "").failed(3).contains("it has no segment"));
+    assert!(on(dir.path(), "topics list", "").failed(3).contains("no segment files"));
 }
 
 #[test]
