@@ -217,7 +217,7 @@ async fn read(
                 drop(position_sender.send_replace(Ok(0)));
             }
             ConsumerEvent::Delayed(_, error) => {
-                tracing::warn!("cannot read the schemas topic, retrying: {error}")
+                tracing::warn!("cannot read the schemas topic, retrying: {error}");
             }
             ConsumerEvent::Failed(_, error) => {
                 tracing::error!("cannot read the schemas topic: {error}");

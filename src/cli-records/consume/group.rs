@@ -427,7 +427,7 @@ impl Member<'_> {
         match pulled {
             ConsumerEvent::Data(fetched) => self.print(fetched, printer)?,
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-                self.positions.ended(&partition)
+                self.positions.ended(&partition);
             }
             ConsumerEvent::PositionReset { partition, to, .. } => self.positions.read(&partition, (to, -1)),
             ConsumerEvent::TopicRecreated { partition, topic_id } => {

@@ -52,7 +52,7 @@ impl Notices {
                 ));
             }
             ConsumerEvent::TopicRecreated { partition, topic_id } => {
-                self.recreated(partition, *topic_id, output)
+                self.recreated(partition, *topic_id, output);
             }
             ConsumerEvent::Delayed(partition, error) => self.delayed(partition, error, output),
             ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),

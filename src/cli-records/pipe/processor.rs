@@ -303,7 +303,7 @@ impl Processor<'_> {
                 })?;
             }
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-                assigned.ended(&partition)
+                assigned.ended(&partition);
             }
             ConsumerEvent::PositionReset { partition, to, .. } => assigned.jumped(&partition, to),
             ConsumerEvent::TopicRecreated { partition, topic_id } => {

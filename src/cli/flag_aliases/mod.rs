@@ -454,7 +454,7 @@ impl Translator<'_> {
                     self.rest.push_front(word.into());
                 }
                 Some(Positional(place)) => {
-                    positionals.extend(self.value(value).map(|value| (place, "", value)))
+                    positionals.extend(self.value(value).map(|value| (place, "", value)));
                 }
                 Some(Prefixed(place, before)) => {
                     positionals.extend(self.value(value).map(|value| {

@@ -129,7 +129,7 @@ async fn read_assigned(
             ConsumerEvent::Ended(_) => told.push("ended".to_owned()),
             ConsumerEvent::PositionReset { from, to, .. } => told.push(format!("{from}->{to}")),
             ConsumerEvent::TopicRecreated { topic_id, .. } => {
-                told.push(format!("made again: {}", topic_id.0[0]))
+                told.push(format!("made again: {}", topic_id.0[0]));
             }
             ConsumerEvent::Delayed(_, error) | ConsumerEvent::Failed(_, ConsumeError::Client(error)) => {
                 told.push(error.to_string());

@@ -382,7 +382,7 @@ impl<'a> Comparison<'a> {
     ) {
         match pair {
             (Additional::Allowed | Additional::Fitting(_), Additional::Forbidden) => {
-                changes.add(path, kinds[0])
+                changes.add(path, kinds[0]);
             }
             (Additional::Allowed, Additional::Fitting(_)) => changes.add(path, kinds[1]),
             (Additional::Fitting(one), Additional::Fitting(other)) => {

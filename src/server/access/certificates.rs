@@ -179,7 +179,7 @@ impl Certificates {
                 }
             }
             Err(error) => {
-                warn!(listener = name, "cannot reload the TLS certificates, keeping the old ones: {error}")
+                warn!(listener = name, "cannot reload the TLS certificates, keeping the old ones: {error}");
             }
         }
     }

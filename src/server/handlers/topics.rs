@@ -28,7 +28,7 @@ pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<Topi
     for result in &response.topics {
         match ErrorCode::from_code(result.error_code) {
             Some(ErrorCode::None) => {
-                info!(topic = %result.name, "topic created automatically (auto.create.topics.enable)")
+                info!(topic = %result.name, "topic created automatically (auto.create.topics.enable)");
             }
             // The client retries, too often to log.
             Some(ErrorCode::TopicAlreadyExists | ErrorCode::ThrottlingQuotaExceeded) => {}

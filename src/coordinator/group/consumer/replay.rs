@@ -125,7 +125,7 @@ impl ConsumerGroup {
         if let Some(before) = self.resolved.remove(regex) {
             for topic in &before.topics {
                 self.topics.change(topic, |subscribers| {
-                    subscribers.by_regex = subscribers.by_regex.saturating_sub(1)
+                    subscribers.by_regex = subscribers.by_regex.saturating_sub(1);
                 });
             }
         }

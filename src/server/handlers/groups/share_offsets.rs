@@ -53,7 +53,7 @@ pub fn describe(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> 
             let mut group = DescribedGroup { group_id: asked.group_id.clone(), ..Default::default() };
             match wanted(&broker, &authorization, asked).await {
                 Ok(wanted) => {
-                    group.topics = describe_topics(&broker, &group.group_id, &wanted, version).await
+                    group.topics = describe_topics(&broker, &group.group_id, &wanted, version).await;
                 }
                 refused => (group.error_code, group.error_message) = refusal(&refused),
             }

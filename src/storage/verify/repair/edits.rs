@@ -53,7 +53,7 @@ pub(super) fn repair_log(
                 ));
             }
             Remedy::RemoveRange { end, first, last } => {
-                holes.push(Hole { start: position, end, first, last })
+                holes.push(Hole { start: position, end, first, last });
             }
             Remedy::Truncate => {
                 let (first, last) = (Offset::ZERO, Offset::UNKNOWN);
