@@ -1,7 +1,7 @@
-//! `klamm configs`: read and change the configurations a cluster keeps, and say where each value comes from.
+//! `klamm configs`: shows and changes dynamic configurations, with the source of each value.
 //!
-//! The configurations of users, clients and addresses are quotas, which Kafka keeps behind an
-//! API of their own: `klamm quotas` has the requests.
+//! The configurations of users, clients and IP addresses are quotas, which have their own APIs: see
+//! [`klamm_cli_base::quotas`].
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,7 @@ struct SetArgs {
     options: ChangeOptions,
 }
 
-/// How a change is made and told.
+/// Options shared by `set` and `unset`.
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
     /// Only validate the change; do not apply it
@@ -183,7 +183,7 @@ async fn describe(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<Confi
     Ok(views)
 }
 
-/// A change of a quota: its value, or none where it is removed.
+/// Converts a change to a quota value, or to `None` for a removal.
 fn quota_change(change: &Change) -> anyhow::Result<(&str, Option<f64>)> {
     let value = match (change.operation, change.value.as_deref()) {
         (Operation::Delete, _) => None,
@@ -195,7 +195,7 @@ fn quota_change(change: &Change) -> anyhow::Result<(&str, Option<f64>)> {
     Ok((&change.key, value))
 }
 
-/// The same in few words, for people.
+/// The short label of a `ConfigSource` in tables.
 fn source_label(source: &'static str) -> &'static str {
     match source {
         "DYNAMIC_TOPIC_CONFIG" => "this topic",
@@ -223,7 +223,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
                 let known = KEYS.iter().map(|known| known.name);
                 let entity = &args.entity;
                 match suggest(key, known) {
-                    // Brokers list some keys only where they are set.
+                    // Brokers list some keys only if they are set.
                     Some(same) if same == key => {
                         output.error(format_args!("{entity} has no value for {key}"));
                     }

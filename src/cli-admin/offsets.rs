@@ -1,4 +1,4 @@
-//! `klamm offsets`: where partitions begin and end, which offset belongs to a time, and cutting off the front.
+//! `klamm offsets`: looks up offsets (ListOffsets) and deletes the oldest records (DeleteRecords).
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ use klamm_protocol::messages::delete_records_response::DeleteRecordsPartitionRes
 use klamm_types::{BrokerId, Clock, Offset, SystemClock, TopicPartition, UnitError, parse_time};
 use serde_json::json;
 
-/// `DeleteRecords` up to the high watermark.
+/// The DeleteRecords offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
-/// How long a leader may wait for its followers to cut as well.
+/// How long a leader may wait for its followers to advance their log start offsets.
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Look up offsets, and delete the oldest records of partitions.
@@ -91,12 +91,12 @@ struct TrimArgs {
     connection: Connection,
 }
 
-/// A point in a partition.
+/// A value of `--at`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Point {
-    /// As it was written.
+    /// As typed by the user.
     text: String,
-    /// As `ListOffsets` takes it.
+    /// The ListOffsets timestamp.
     timestamp: i64,
 }
 
@@ -113,7 +113,7 @@ fn parse_point(text: &str) -> Result<Point, UnitError> {
     Ok(Point { text: text.to_owned(), timestamp })
 }
 
-/// Where partitions are cut.
+/// One `TOPIC[:PARTITIONS]=OFFSET` argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Trim {
     partitions: Partitions,
@@ -164,7 +164,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             let mut printer = Printer::new(args);
             for point in &args.at {
                 let found = queries::offsets_at(&cluster, &partitions, point.timestamp, isolation).await;
-                // One that was waited for in vain is not waited for again.
+                // Do not wait again for a partition that timed out.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
                 for (partition, found) in found {
                     let found = found.map_err(|error| anyhow!(partition_error_message(&partition, &error)));
@@ -176,7 +176,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
-/// Prints rows at once as JSON, or at the end as a table.
+/// Prints JSON rows immediately, and a table at the end.
 struct Printer<'a> {
     args: &'a GetArgs,
     table: Table,
@@ -235,7 +235,7 @@ impl<'a> Printer<'a> {
     }
 }
 
-/// One partition, where it is cut and what lies before and behind.
+/// A trim of one partition, with its current start and end offsets.
 struct PlannedTrim {
     partition: TopicPartition,
     before: i64,
@@ -243,7 +243,7 @@ struct PlannedTrim {
     end: i64,
 }
 
-/// What the cuts come to, and whether some partition cannot be cut.
+/// `failed` is set if some partition cannot be trimmed.
 #[derive(Default)]
 struct Plan {
     trims: Vec<PlannedTrim>,
@@ -283,7 +283,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         });
     }
     let plan = match args.connection.target()? {
-        // Showing needs no broker, and no lock.
+        // A dry run needs neither a broker nor the directory lock.
         Target::Dir(dir) => plan_in(args, &Directory::open(&dir)?, output)?,
         Target::Cluster(_) => {
             let mut planned = Plan::default();
@@ -336,8 +336,8 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
     Ok(plan)
 }
 
-/// Cuts; true where some partition was not cut. A leader that moved or died meanwhile is looked for again: to cut twice at
-/// the same offset does nothing.
+/// Returns whether any partition failed. Retries after a leader change, which is safe because DeleteRecords is
+/// idempotent.
 async fn execute_trims(
     args: &TrimArgs,
     cluster: &Cluster,
@@ -389,7 +389,7 @@ async fn execute_trims(
     Ok(failed)
 }
 
-/// Says what became of one partition; whether it is well.
+/// Prints one partition's result. Returns whether it succeeded.
 fn report_trim(
     args: &TrimArgs,
     planned: Option<&PlannedTrim>,
@@ -448,7 +448,7 @@ fn delete_records_request(trims: &[&PlannedTrim]) -> DeleteRecordsRequest {
     for trim in trims {
         topics.entry(trim.partition.topic.as_str()).or_default().push(DeleteRecordsPartition {
             partition_index: trim.partition.partition,
-            // What came since the end was looked up stays, however often it is asked.
+            // An explicit offset, so that a retry does not delete records appended since the lookup.
             offset: if trim.before == TO_HIGH_WATERMARK { trim.end } else { trim.before },
             ..Default::default()
         });

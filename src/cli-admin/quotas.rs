@@ -1,4 +1,4 @@
-//! `klamm quotas`: what users, clients and addresses are limited to.
+//! `klamm quotas`: client quotas for users, client ids and IP addresses.
 
 use std::str::FromStr;
 
@@ -117,7 +117,6 @@ struct ChangeOptions {
     connection: Connection,
 }
 
-/// A quota and its value.
 #[derive(Debug, Clone, PartialEq)]
 struct Limit {
     quota: &'static str,
@@ -144,10 +143,7 @@ impl FromStr for Limit {
     }
 }
 
-/// Reads a limit. Bytes may have a unit.
-///
-/// # Errors
-/// It is no number, and no size where it could be one.
+/// Parses a limit. Byte rates may have a unit.
 pub fn limit(quota: &str, text: &str) -> Result<f64, String> {
     if let Ok(number) = text.parse::<f64>()
         && number.is_finite()
@@ -164,7 +160,6 @@ fn is_byte_rate(quota: &str) -> bool {
     quota.ends_with("byte_rate")
 }
 
-/// A limit for people.
 fn format_limit(quota: &str, value: f64) -> String {
     match quota {
         _ if is_byte_rate(quota) => format!("{}/s", ByteSize(value as u64)),
@@ -218,7 +213,7 @@ fn print(args: &ListArgs, found: &[(QuotaEntity, Quotas)], output: &mut Output) 
     Ok(Exit::Done)
 }
 
-/// Sets and removes; without any quota all that are set are removed.
+/// Sets or removes quotas. Empty `changes` removes all of the entity's quotas.
 fn alter(
     entity: &QuotaEntity,
     mut changes: Vec<(&'static str, Option<f64>)>,

@@ -1,4 +1,4 @@
-//! `klamm schemas`: what a registry has, and changes to it.
+//! `klamm schemas`: lists, registers, checks and deletes schemas in a schema registry.
 
 use std::path::{Path, PathBuf};
 
@@ -156,10 +156,6 @@ struct DeleteArgs {
     common: Common,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Where the registry cannot be asked, or refuses.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let common = match &args.action {
         Action::List(args) => &args.common,
@@ -228,7 +224,7 @@ async fn get(args: &GetArgs, registry: &Registry, output: &mut Output) -> anyhow
     Ok(Exit::Done)
 }
 
-/// What is sent of a schema.
+/// The request body of `register` and `check`.
 fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
     let schema = if args.file == Path::new("-") {
         std::io::read_to_string(std::io::stdin()).context("standard input")?

@@ -1,4 +1,4 @@
-//! Arguments that many commands share.
+//! Arguments shared by most commands: the cluster or log directory to use, and client properties.
 
 use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
@@ -19,13 +19,13 @@ use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::output::Output;
 use crate::text_file;
 
-/// Where a command that neither flag nor environment points anywhere connects to.
+/// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
 
-/// The heading of what says where a command works, in every help.
+/// Help heading of the connection flags.
 pub const CONNECTION_HEADING: &str = "Connection";
 
-/// Which cluster or which directory, and how to talk to it: `#[command(flatten)] connection: Connection`.
+/// Selects a cluster or a log directory. Commands include it with `#[command(flatten)]`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Connection {
     /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
@@ -45,11 +45,11 @@ pub struct Connection {
     pub properties: ClientProperties,
 }
 
-/// How long a broker may take.
+/// The value of `--timeout`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timeout {
     pub time: Duration,
-    /// Whether somebody has said so.
+    /// Whether the user set it, as opposed to the default.
     pub is_given: bool,
 }
 
@@ -76,7 +76,7 @@ impl TypedValueParser for TimeoutParser {
     }
 }
 
-/// Client properties, from a file and one by one.
+/// Client properties from `-F` and `-X`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientProperties {
     /// Read client properties from a file, as Kafka's tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]
@@ -89,10 +89,10 @@ pub struct ClientProperties {
     pub x: Vec<(String, String)>,
 }
 
-/// A file of client properties, in Java's syntax.
+/// A client properties file, in Java's syntax.
 #[derive(Debug, Clone, Default)]
 pub struct Properties {
-    /// The brokers it names, where no flag does.
+    /// Its `bootstrap.servers`, used if no flag selects a target.
     bootstrap: Option<String>,
     pairs: Vec<(String, String)>,
 }
@@ -109,13 +109,13 @@ impl Properties {
 }
 
 impl ClientProperties {
-    /// The file that a flag names. It is read once, with the command line, because it may be a pipe.
+    /// The file given by `-F`. It is read once, during argument parsing, because it may be a pipe.
     fn named(&self) -> anyhow::Result<Option<&Properties>> {
         let named = self.command_config.as_ref().map(Result::as_ref).transpose();
         named.map_err(|error| bad_file(format!("'--command-config': {error}")))
     }
 
-    /// The file that a flag names, else the environment.
+    /// The file given by `-F`, or else by the environment.
     fn file(
         &self,
         environment: impl Fn(&str) -> Option<OsString>,
@@ -128,7 +128,8 @@ impl ClientProperties {
         Ok(Some(Cow::Owned(file.map_err(|error| bad_file(format!("KLAMM_CLIENT_CONFIG: {error}")))?)))
     }
 
-    /// What they come to; what has no effect here is said. What they say of security counts where it `connects`.
+    /// Builds the client configuration and warns about properties that have no effect. TLS and SASL are set up only if
+    /// the command `connects` to a cluster.
     pub fn client_config(
         &self,
         timeout: Duration,
@@ -160,7 +161,7 @@ fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
     Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))
 }
 
-/// A variable of the environment that says something.
+/// An environment variable; an empty one is treated as unset.
 fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
@@ -168,28 +169,27 @@ fn variable(name: &str) -> Option<OsString> {
 /// What [`Connection`] points at.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// A running cluster, by its bootstrap list.
+    /// A running cluster, by its bootstrap servers.
     Cluster(String),
     Dir(PathBuf),
 }
 
 impl Connection {
-    /// The target: the flag, else the file of properties, else the environment, else [`DEFAULT_BOOTSTRAP`].
+    /// In order of precedence: the flag, the `-F` file, the environment, [`DEFAULT_BOOTSTRAP`].
     ///
-    /// # Errors
-    /// A usage mistake where the environment names both and no flag decides.
+    /// It is a usage error if the environment sets both a cluster and a directory and no flag selects one.
     pub fn target(&self) -> anyhow::Result<Target> {
         self.target_with(variable)
     }
 
-    /// What `-X` and `--timeout` come to; what has no effect here is said.
+    /// Builds the client configuration from `-F`, `-X` and `--timeout`, and warns about properties that have no effect.
     pub fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
         let connects = matches!(self.target()?, Target::Cluster(_));
         self.properties.client_config(self.timeout.time, connects, output)
     }
 
-    /// The same for a command that asks and ends. Who says how long it may take means all of it; else a cluster gets the
-    /// time that Kafka's clients give it, but a partition without a leader may stay so.
+    /// Client options for a short-lived command. An explicit `--timeout` limits every wait. Otherwise Kafka's client
+    /// defaults apply, except that the wait for a partition leader is short, because there may never be one.
     fn options(&self, output: &mut Output) -> anyhow::Result<ClientOptions> {
         let mut options = self.client_config(output)?.client;
         options.leader_timeout.get_or_insert(self.timeout.time);
@@ -199,13 +199,13 @@ impl Connection {
         Ok(options)
     }
 
-    /// Connects to the cluster that is meant. For commands that read; with `-d` they read the directory
-    /// themselves, and never come here.
+    /// Connects to the cluster, for read-only commands. With `-d` those read the directory's files and do not call
+    /// this.
     pub async fn cluster(&self, output: &mut Output) -> anyhow::Result<Cluster> {
         self.cluster_with(output, |_| ()).await
     }
 
-    /// The same for a client that is not as patient as others.
+    /// Like [`Self::cluster`], with adjusted options such as shorter timeouts.
     pub async fn cluster_with(
         &self,
         output: &mut Output,
@@ -224,8 +224,7 @@ impl Connection {
         }
     }
 
-    /// Runs `work`, which changes what exists, against what is meant: a cluster, or a
-    /// directory, which must be one already.
+    /// Runs `work`, which modifies existing resources, against the cluster or an existing log directory.
     pub fn for_changing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
     where
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
@@ -236,7 +235,7 @@ impl Connection {
         self.for_writing(output, work)
     }
 
-    /// The same for `work` that may be the first: a directory that is none yet is formatted.
+    /// Like [`Self::for_changing`], but formats a new directory first.
     pub fn for_writing<F>(&self, output: &mut Output, work: F) -> anyhow::Result<Exit>
     where
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
@@ -245,7 +244,7 @@ impl Connection {
         block_on(threads, async {
             let (cluster, embedded) = self.open(output).await?;
             let outcome = work(cluster, output).await;
-            // What was done is to be on disk before anything is said about it.
+            // The changes must be on disk before the command reports success.
             if let Some(embedded) = embedded {
                 embedded.stop().await?;
             }
@@ -253,7 +252,7 @@ impl Connection {
         })
     }
 
-    /// Connects to the cluster that is meant, or to the broker of the directory.
+    /// Connects to the cluster, or to the embedded broker of the directory.
     pub async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let options = match self.target()? {
             Target::Cluster(_) => self.options(output)?,
@@ -262,7 +261,7 @@ impl Connection {
         self.connect(options).await
     }
 
-    /// The same for a client with `options`. Whoever gets an [`Embedded`] stops it before the command ends.
+    /// Like [`Self::open`], with the given `options`. The caller must stop the [`Embedded`] broker before it exits.
     pub async fn connect(&self, mut options: ClientOptions) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let dir = match self.target()? {
             Target::Cluster(list) => {
@@ -273,7 +272,7 @@ impl Connection {
         };
         let embedded = Embedded::start(&dir, self.timeout.time).await?;
         if options.backoff == Backoff::default() {
-            // A directory's next holder is there within milliseconds.
+            // Another process takes over a released directory within milliseconds.
             options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };
         }
         match Cluster::connect(embedded.bootstrap.clone(), options).await {
@@ -314,10 +313,7 @@ impl Connection {
     }
 }
 
-/// Reads `key=value`; the value may be empty and may hold further `=`.
-///
-/// # Errors
-/// A message for clap where there is no `=` or no key.
+/// Parses `key=value`. The value may be empty and may contain `=`.
 pub fn parse_property(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),

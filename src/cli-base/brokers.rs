@@ -1,4 +1,4 @@
-//! Which brokers a cluster has, those included that are down: what the commands about a cluster ask first.
+//! Lists the registered brokers of a cluster, including those that are down.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,18 @@ use klamm_client::{BrokerError, ClientError, Cluster, ConnectionError, Topics};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
 
-/// A broker that is registered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegisteredBroker {
     pub id: i32,
-    /// Where it is reached.
     pub host: String,
     pub port: i32,
     pub rack: Option<String>,
-    /// Whether it is fenced: the controller does not count on it. Clusters before Kafka 4.0 name only those that are not.
+    /// Clusters before Kafka 4.0 do not list fenced brokers.
     pub is_fenced: bool,
 }
 
-/// The cluster's id and its brokers, in the order of their ids. Clusters before Kafka 2.8 have no DescribeCluster: there
-/// the metadata has the brokers that run.
+/// Returns the cluster id and the brokers by id. Clusters before Kafka 2.8 have no DescribeCluster, so their live
+/// brokers are taken from the metadata.
 pub async fn registered(cluster: &Cluster) -> Result<(String, BTreeMap<i32, RegisteredBroker>), ClientError> {
     let response = match cluster.retrying(|| describe_cluster(cluster)).await {
         Err(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
@@ -58,7 +56,7 @@ async fn describe_cluster(cluster: &Cluster) -> Result<DescribeClusterResponse, 
         ..Default::default()
     };
     let response = match cluster.any(&request(true)).await {
-        // A version that cannot ask for fenced brokers.
+        // This version of the request cannot include fenced brokers.
         Err(ClientError::Connection(ConnectionError::Encode { .. })) => cluster.any(&request(false)).await?,
         response => response?,
     };

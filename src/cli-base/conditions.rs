@@ -1,4 +1,4 @@
-//! `--where`: the conditions, and how many records they could not be applied to.
+//! `--where`: filters records by conditions, and counts the records that cannot be evaluated.
 
 use klamm_query::{Query, QueryError};
 use klamm_record::RecordRef;
@@ -6,11 +6,11 @@ use klamm_record::RecordRef;
 use crate::exit::usage;
 use crate::output::Output;
 
-/// Conditions that must all hold.
+/// Conditions that must all match.
 #[derive(Debug, Default)]
 pub struct Conditions {
     queries: Vec<Query>,
-    /// Records whose value was no JSON.
+    /// Records whose value was not JSON.
     pub not_json: u64,
     has_reported: bool,
 }
@@ -26,7 +26,7 @@ impl Conditions {
         self.queries.is_empty()
     }
 
-    /// Whether all hold. None does for a value that is no JSON, which is counted.
+    /// Whether all conditions match. A value that is not JSON does not match, and is counted.
     pub fn holds(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
         for query in &self.queries {
             match query.test(topic, record) {
@@ -41,7 +41,7 @@ impl Conditions {
         Ok(true)
     }
 
-    /// Warns of the values that were no JSON since the last report.
+    /// Warns about the non-JSON values seen since the last report.
     pub fn report(&mut self, output: &mut Output) {
         let more = if self.has_reported { " more" } else { "" };
         let left_out = match std::mem::take(&mut self.not_json) {
@@ -55,7 +55,7 @@ impl Conditions {
         ));
     }
 
-    /// The same for a command that follows its topics, and may never end: only the first time that there were any.
+    /// Warns only the first time, for commands that follow a topic indefinitely.
     pub fn report_early(&mut self, output: &mut Output) {
         if !self.has_reported {
             self.report(output);

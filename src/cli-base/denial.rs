@@ -1,12 +1,12 @@
-//! What a command says when a broker denies it something: who lacks which right, and the line that grants it.
+//! Messages for authorization failures: which principal lacks which permission, and the command that grants it.
 
 use klamm_client::{ClientError, ClientOptions};
 use klamm_protocol::ErrorCode;
 
-/// The name that a broker gives to clients that neither log in nor show a certificate.
+/// The principal name of clients that use neither SASL nor a client certificate.
 const ANONYMOUS: &str = "ANONYMOUS";
 
-/// Whether a broker's code says that a right to a topic, a group or a transactional id is missing.
+/// Whether `code` is an authorization failure on a topic, a group or a transactional id.
 pub fn is_denial(code: Option<ErrorCode>) -> bool {
     use ErrorCode::{GroupAuthorizationFailed, TopicAuthorizationFailed, TransactionalIdAuthorizationFailed};
     matches!(
@@ -15,13 +15,12 @@ pub fn is_denial(code: Option<ErrorCode>) -> bool {
     )
 }
 
-/// Says that the client with these options lacks `right` to `resource`, both in the words of `klamm acls allow`: `read`,
-/// `topic:orders`.
+/// Describes a missing permission. `right` and `resource` use the syntax of `klamm acls allow`: `read`, `topic:orders`.
 pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &str) -> String {
     let who = match (&options.login, &options.tls) {
         (Some(login), _) => login.user(),
         (None, None) => Some(ANONYMOUS),
-        // The broker derives the name from a certificate, by rules of its own.
+        // The broker derives the principal from the certificate, by its own mapping rules.
         (None, Some(_)) => None,
     };
     let subject = who.map_or_else(|| "this client".to_owned(), |who| format!("user {who}"));
@@ -31,7 +30,7 @@ pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &s
     )
 }
 
-/// `error`, or [`not_authorized_message`] with the broker's code where it is a denial.
+/// Replaces an authorization failure with a message that names the missing permission; passes other errors through.
 pub fn explain(
     error: impl Into<ClientError>,
     options: &ClientOptions,
@@ -47,9 +46,9 @@ pub fn explain(
     }
 }
 
-/// What gives the right. `WHO` stands for somebody who is not known by name here.
+/// The hint that shows how to grant a permission. `PRINCIPAL` is a placeholder for an unknown name.
 pub fn grant(who: Option<&str>, right: &str, resource: &str) -> String {
-    // Others would need a shell's quotes.
+    // Other names would need shell quoting.
     let is_plain = |who: &&str| who.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
     let who = who.filter(is_plain).unwrap_or("PRINCIPAL");
     format!("a user with permission to alter ACLs can run 'klamm acls allow {who} {right} {resource}'")

@@ -1,6 +1,7 @@
-//! The broker behind `-d DIR`, as commands see it.
+//! The commands' interface to the embedded broker of `-d DIR`.
 //!
-//! The binary installs the function that starts it. So no command crate depends on the broker, and they compile beside it.
+//! The binary installs the function that starts it, so the command crates do not depend on the broker and compile in
+//! parallel with it.
 
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -10,25 +11,25 @@ use anyhow::Context as _;
 use klamm_client::Bootstrap;
 use klamm_types::Boxed;
 
-/// Starts the broker of a directory, or finds the process that runs it.
+/// Starts the broker of a directory, or connects to the process that already runs it.
 pub type Start = fn(StartOptions) -> Boxed<'static, anyhow::Result<Embedded>>;
 
 static START: OnceLock<Start> = OnceLock::new();
 
-/// The first call counts.
+/// Only the first call has an effect.
 pub fn install(start: Start) {
     START.get_or_init(|| start);
 }
 
 pub struct StartOptions {
     pub dir: PathBuf,
-    /// How long the process that holds the directory may be silent.
+    /// How long to wait for a response from the process that holds the directory lock.
     pub timeout: Duration,
     /// Whether the broker must run in this process and listen on a TCP port too.
     pub listen: bool,
 }
 
-/// The broker of a log directory, in this process or in another. Dropping it leaves the directory clean too.
+/// The broker of a log directory, in this process or in another. Dropping it also shuts down cleanly.
 pub struct Embedded {
     pub bootstrap: Bootstrap,
     /// The TCP address, if [`StartOptions::listen`] was set.

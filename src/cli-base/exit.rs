@@ -1,4 +1,4 @@
-//! What a command says to the shell, and the errors that carry more than "it failed".
+//! Exit codes, the errors that select one, and signal handling.
 
 use std::fmt;
 use std::io;
@@ -10,27 +10,25 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::runtime::Runtime;
 
-/// The exit codes, one meaning each. A command returns one, or an error: errors are [`Exit::Failed`] but for
-/// [`Usage`] and a closed stdout. An `Exit` may also be raised as an error, from deep inside, after everything
-/// was said.
+/// The exit codes. A command returns one or an error. Errors map to [`Exit::Failed`], except for [`Usage`], [`BadFile`]
+/// and [`StdoutClosed`]. Nested code may also return an `Exit` as an error, after printing its own messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Exit {
-    /// 0: done.
+    /// 0: success.
     Done,
-    /// 1: it failed, in whole or in any part. What failed has been said on stderr.
+    /// 1: full or partial failure, reported on stderr.
     Failed,
-    /// 2: wrong usage, found before anything was sent.
+    /// 2: usage error, detected before anything was sent.
     Usage,
     /// 3: damage or a mismatch was found.
     Damage,
-    /// 4: the condition asked for does not hold.
+    /// 4: the checked condition is not met.
     Condition,
     /// 130: interrupted, after flushing.
     Interrupted,
 }
 
 impl Exit {
-    /// The number that the shell sees.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
@@ -43,7 +41,6 @@ impl Exit {
         }
     }
 
-    /// [`Exit::Failed`] if anything did.
     #[must_use]
     pub fn failed_if(any: bool) -> Self {
         if any { Self::Failed } else { Self::Done }
@@ -62,34 +59,32 @@ impl fmt::Display for Exit {
     }
 }
 
-/// The user asked for something that cannot be meant: exit 2, printed in clap's style with the usage line.
-/// The message names the flag and the remedy.
+/// A usage error: exit 2, printed in clap's style with the usage line. The message names the flag and the remedy.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct Usage(pub String);
 
-/// A [`Usage`] error as `anyhow` carries it: `return Err(usage("…"))`.
 pub fn usage(message: impl Into<String>) -> anyhow::Error {
     Usage(message.into()).into()
 }
 
-/// What a file holds is wrong: exit 2 as for [`Usage`], but without the usage line, which would not help.
+/// Invalid file content: exit 2 as for [`Usage`], but without the usage line.
 #[derive(Debug, Error)]
 #[error("{0}")]
 pub struct BadFile(pub String);
 
-/// A [`BadFile`] error as `anyhow` carries it. The message names the file, the place in it and the remedy.
+/// The message names the file, the location in it and the remedy.
 pub fn bad_file(message: impl Into<String>) -> anyhow::Error {
     BadFile(message.into()).into()
 }
 
-/// Whoever read our stdout has gone: the command ends quietly with exit 0, as `| head` expects.
+/// The reader closed stdout. The command exits quietly with 0, as `| head` expects.
 #[derive(Debug, Error)]
 #[error("standard output was closed by its reader")]
 pub struct StdoutClosed;
 
 impl StdoutClosed {
-    /// Wraps a broken pipe of stdout, so that it is not mistaken for one of a socket.
+    /// Tags a broken pipe on stdout, to distinguish it from one on a socket.
     pub fn mark(error: io::Error) -> io::Error {
         if error.kind() == io::ErrorKind::BrokenPipe {
             io::Error::new(io::ErrorKind::BrokenPipe, Self)
@@ -98,7 +93,7 @@ impl StdoutClosed {
         }
     }
 
-    /// Whether that is what ended the command.
+    /// Whether `error` was caused by a closed stdout.
     pub fn is_in(error: &anyhow::Error) -> bool {
         error.chain().any(|cause| {
             cause.is::<Self>()
@@ -110,7 +105,7 @@ impl StdoutClosed {
     }
 }
 
-/// An error with its causes, those left out that the text before them already says.
+/// Formats an error with its causes, omitting those that the text already contains.
 pub fn in_one_line(error: &anyhow::Error) -> String {
     error.chain().map(ToString::to_string).fold(String::new(), |line, cause| match line.is_empty() {
         true => cause,
@@ -119,17 +114,15 @@ pub fn in_one_line(error: &anyhow::Error) -> String {
     })
 }
 
-/// Runs `work` on a runtime of its own until it is done or the user interrupts (SIGINT): then it is dropped
-/// where it waits, and the verdict is [`Exit::Interrupted`] (stdout is flushed by [`crate::run`]).
-/// `threads` is how many workers the runtime gets besides; 0 keeps everything on this thread.
+/// Runs `work` on a new runtime. On SIGINT the future is dropped and the result is [`Exit::Interrupted`]; the binary
+/// still flushes stdout.
 ///
-/// # Errors
-/// What `work` ended with, or that the runtime could not be made.
+/// `threads` is the number of worker threads; 0 runs everything on the calling thread.
 pub fn block_on(threads: usize, work: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
     run(threads, pin!(work))
 }
 
-/// One copy of this code is enough for all commands.
+/// Not generic, so that it is compiled once for all commands.
 fn run(threads: usize, work: Pin<&mut dyn Future<Output = anyhow::Result<Exit>>>) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(threads)?;
     runtime.block_on(async {
@@ -140,24 +133,23 @@ fn run(threads: usize, work: Pin<&mut dyn Future<Output = anyhow::Result<Exit>>>
     })
 }
 
-/// Resolves at the next SIGINT: for commands that end in order (drain, flush, commit) instead of being dropped.
+/// Resolves at the next SIGINT, for commands that shut down gracefully (drain, flush, commit) instead of being dropped.
 pub async fn interrupted() -> anyhow::Result<()> {
     Ok(tokio::signal::ctrl_c().await?)
 }
 
-/// The signals that ask a process to end, and that do not end it at once any more.
+/// Handlers for the termination signals. Once installed, these signals no longer kill the process.
 #[derive(Debug)]
 pub struct Signals {
     interrupt: Signal,
     terminate: Option<Signal>,
     hangup: Option<Signal>,
-    /// There is a terminal whose end SIGHUP can mean.
+    /// Whether there is a controlling terminal, so that SIGHUP can mean that it closed.
     has_terminal: bool,
 }
 
 impl Signals {
-    /// Listens to SIGINT, to SIGTERM, and to the SIGHUP of a terminal that closes, which a process that `nohup` started
-    /// goes on ignoring.
+    /// Handles SIGINT, SIGTERM and SIGHUP. A process started by `nohup` keeps ignoring SIGHUP.
     pub fn all() -> io::Result<Self> {
         let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
         let has_terminal = std::fs::File::open("/dev/tty").is_ok();
@@ -169,7 +161,7 @@ impl Signals {
         })
     }
 
-    /// Listens to SIGINT alone.
+    /// Handles only SIGINT.
     pub fn interrupts() -> io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
@@ -179,7 +171,7 @@ impl Signals {
         })
     }
 
-    /// The next one, for a service; `None` is a SIGHUP that no terminal sends.
+    /// The next signal, for a service. `None` is a SIGHUP without a controlling terminal.
     pub async fn next_of_service(&mut self) -> Option<Exit> {
         tokio::select! {
             _ = self.interrupt.recv() => Some(Exit::Interrupted),
@@ -188,7 +180,7 @@ impl Signals {
         }
     }
 
-    /// The next one, as the exit code it asks for.
+    /// The exit code for the next signal.
     pub async fn next(&mut self) -> Exit {
         tokio::select! {
             _ = self.interrupt.recv() => Exit::Interrupted,
@@ -205,7 +197,7 @@ async fn received(signal: &mut Option<Signal>) {
     }
 }
 
-/// Whether this process was started to ignore SIGHUP. Where the system does not say, what was set up stays as it is.
+/// Whether SIGHUP was ignored at startup. If that cannot be determined, the disposition is left unchanged.
 fn ignores_hangup() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

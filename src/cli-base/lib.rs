@@ -1,4 +1,5 @@
-//! What commands share: connection arguments, output, exit codes, record formats, and reading a cluster or a log directory.
+//! Code shared by the commands: connection arguments, output, exit codes, record formats, and reading a cluster or a
+//! log directory.
 
 pub mod args;
 pub mod brokers;

@@ -1,8 +1,8 @@
-//! How klamm prints: data to stdout through one buffer, talk to stderr, colours and progress bars only where
-//! a terminal wants them. A reader that closes our stdout ends the command quietly ([`StdoutClosed`]).
+//! All command output: data goes to stdout through one buffer, messages go to stderr, and colors and progress bars
+//! appear only on terminals. If the reader closes stdout, the command exits quietly ([`StdoutClosed`]).
 //!
-//! Whatever a line, a table or a message is made of, it is [`printable`] when it leaves here, and JSON escapes the same
-//! characters. Only what is written as bytes ([`io::Write`]: records) goes out as it is.
+//! Lines, tables and messages are made [`printable`], and JSON escapes the same characters. Only raw bytes written
+//! through [`io::Write`] (records) are passed through unchanged.
 
 use std::fmt;
 use std::fs::File;
@@ -24,50 +24,48 @@ use crate::exit::StdoutClosed;
 const BUFFER_BYTES: usize = 64 << 10;
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
-/// Set by a thread that waits for nothing else, and is started when somebody first asks.
+/// Set by a dedicated thread, which is started on first use.
 static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
     let (sender, is_closed) = watch::channel(false);
-    // Without the thread the next write finds out.
+    // If the thread cannot be started, the next write detects the closed pipe.
     let _ = std::thread::Builder::new().name("stdout".to_owned()).spawn(move || {
         sender.send_replace(is_unread(io::stdout(), None));
     });
     is_closed
 });
 
-/// Where data goes.
 enum Sink {
-    /// Our own descriptor of stdout: `std::io::stdout` would look for the last newline in every write.
+    /// A duplicate of the descriptor, because `std::io::stdout` scans every write for a newline.
     Stdout(BufWriter<File>),
-    /// Stdout was closed before we started: as with `>&-`, writing is an error.
+    /// Stdout was closed at startup (`>&-`), so writing is an error.
     Missing,
-    /// Nobody reads what is said either.
+    /// Discards data and messages.
     Discard,
     Memory(Vec<u8>),
 }
 
-/// The one door to stdout and stderr. As [`io::Write`] it takes data; [`Output::line`], [`Output::json`] and
-/// [`Output::table`] are shorthands; [`Output::info`], [`Output::warn`] and [`Output::error`] talk.
+/// Stdout and stderr. Data is written through [`io::Write`], [`Output::line`], [`Output::json`] or [`Output::table`];
+/// messages through [`Output::info`], [`Output::warn`] or [`Output::error`].
 pub struct Output {
     sink: Sink,
     is_terminal: bool,
     is_pipe: bool,
-    /// Some shells, and Node, connect processes by a socket.
+    /// Some shells, and Node.js, connect processes with a socket instead of a pipe.
     is_socket: bool,
-    /// Bytes of data so far, whether flushed or not.
+    /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
 }
 
-/// What became of the data that stdout has taken.
+/// How much of stdout its reader has consumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReaderProgress {
-    /// So many bytes were read, since we began, as far as that can be known: all, where stdout is no pipe.
+    /// Bytes read so far. If stdout is not a pipe, this is all bytes written.
     pub taken_bytes: u64,
-    /// Whether nobody will read the rest.
+    /// Whether the reader has closed its end.
     pub is_gone: bool,
 }
 
 impl Output {
-    /// Stdout and stderr of this process.
     #[must_use]
     pub fn new() -> Self {
         let stdout = io::stdout();
@@ -84,25 +82,23 @@ impl Output {
         Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0 }
     }
 
-    /// Takes everything and shows nothing of it.
     #[must_use]
     pub fn discard() -> Self {
         Self { sink: Sink::Discard, is_terminal: false, is_pipe: false, is_socket: false, accepted_bytes: 0 }
     }
 
-    /// Bytes of data so far. After [`Output::flush_all`] stdout has them.
+    /// Data bytes written so far. They reach stdout with [`Output::flush_all`].
     #[must_use]
     pub fn accepted_bytes(&self) -> u64 {
         self.accepted_bytes
     }
 
-    /// Whether stdout is a pipe: then its reader may leave without taking what is in it.
+    /// The reader of a pipe may exit without consuming what it contains.
     #[must_use]
     pub fn is_pipe(&self) -> bool {
         self.is_pipe
     }
 
-    /// How far the reader of stdout is.
     #[must_use]
     pub fn reader(&self) -> ReaderProgress {
         let all = ReaderProgress { taken_bytes: self.accepted_bytes, is_gone: false };
@@ -113,15 +109,15 @@ impl Output {
                 ..all
             };
         }
-        // Before the other question: what is unread once nobody reads stays unread.
+        // Check this first: once the reader is gone, the unread count is final.
         let is_gone = is_unread(stdout.get_ref(), Some(&NO_WAIT));
         let unread = rustix::io::ioctl_fionread(stdout.get_ref()).unwrap_or(0);
         let unwritten = stdout.buffer().len() as u64;
         ReaderProgress { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
     }
 
-    /// Resolves when stdout is a pipe or a socket that its reader has closed. A command that waits for something to print
-    /// waits for this too: otherwise it would notice only with its next write.
+    /// Resolves when the reader closes the pipe or socket. Commands that wait for data select on this too; otherwise
+    /// they would notice only at their next write.
     pub fn closed(&self) -> impl Future<Output = StdoutClosed> + use<> {
         let watched = (self.is_pipe || self.is_socket).then(|| STDOUT_IS_CLOSED.clone());
         async move {
@@ -134,25 +130,24 @@ impl Output {
         }
     }
 
-    /// Whether a person is likely to read stdout: then what follows live input should be flushed line by line.
+    /// On a terminal, live output should be flushed line by line.
     #[must_use]
     pub fn is_terminal(&self) -> bool {
         self.is_terminal
     }
 
-    /// A line of data.
     pub fn line(&mut self, line: impl fmt::Display) -> io::Result<()> {
         writeln!(self, "{}", printable(&line.to_string()))
     }
 
-    /// Print one JSON object, one line.
+    /// Writes one JSON object on one line.
     pub fn json(&mut self, value: &impl Serialize) -> io::Result<()> {
         let mut json = serde_json::Serializer::with_formatter(&mut *self, PrintableJson);
         value.serialize(&mut json).map_err(io::Error::from)?;
         self.write_all(b"\n")
     }
 
-    /// A table, or nothing where it has no rows.
+    /// Writes nothing if the table has no rows.
     pub fn table(&mut self, table: &Table) -> io::Result<()> {
         let screen = match &self.sink {
             Sink::Stdout(stdout) => screen_columns(stdout.get_ref()),
@@ -161,27 +156,26 @@ impl Output {
         if table.rows.is_empty() { Ok(()) } else { self.write_all(table.render(screen).as_bytes()) }
     }
 
-    /// Pushes out what is buffered: before a wait, and wherever the reader must not be behind.
+    /// Call before waiting, and whenever the reader must be up to date.
     pub fn flush_all(&mut self) -> io::Result<()> {
         self.flush()
     }
 
-    /// Says something that is neither data nor a complaint, on stderr.
+    /// Prints an informational message on stderr.
     pub fn info(&mut self, message: impl fmt::Display) {
         self.emit("", Style::new(), &printable(&message.to_string()));
     }
 
-    /// Something is odd but the work goes on.
     pub fn warn(&mut self, message: impl fmt::Display) {
         self.emit("warning: ", WARNING, &printable(&message.to_string()));
     }
 
-    /// Something failed; the exit code will say so as well.
+    /// The caller is responsible for the exit code.
     pub fn error(&mut self, message: impl fmt::Display) {
         self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
     }
 
-    /// A progress bar over `total` steps on stderr; draws nothing where stderr is no terminal.
+    /// A progress bar of `total` steps on stderr; hidden if stderr is not a terminal.
     #[must_use]
     pub fn progress(&self, total: u64, what: &str) -> ProgressBar {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
@@ -192,7 +186,7 @@ impl Output {
         .with_message(printable(what).into_owned())
     }
 
-    /// The same, counting bytes.
+    /// Like [`Output::progress`], counting bytes.
     #[must_use]
     pub fn progress_bytes(&self, total: u64, what: &str) -> ProgressBar {
         let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
@@ -203,7 +197,7 @@ impl Output {
         .with_message(printable(what).into_owned())
     }
 
-    /// Several bars below each other on stderr; nothing is drawn where stderr is no terminal.
+    /// A stack of progress bars on stderr; hidden if stderr is not a terminal.
     #[must_use]
     pub fn progress_lines(&self) -> MultiProgress {
         MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10))
@@ -216,14 +210,14 @@ impl Output {
         ProgressBar::hidden().with_style(style).with_message(printable(what).into_owned())
     }
 
-    /// A table that is talk: it goes to stderr.
+    /// Prints an informational table on stderr.
     pub fn info_table(&mut self, table: &Table) {
         if !table.rows.is_empty() {
             self.emit("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
         }
     }
 
-    /// Data first, so that both streams read in order where they are the same terminal.
+    /// Flushes the data first, so that both streams appear in order on a shared terminal.
     fn emit(&mut self, prefix: &str, style: Style, message: &str) {
         let _ = self.flush();
         if matches!(self.sink, Sink::Discard) {
@@ -232,7 +226,7 @@ impl Output {
         write_message(prefix, style, message);
     }
 
-    /// Collects data in memory instead.
+    /// Collects data in memory.
     pub fn in_memory() -> Self {
         Self {
             sink: Sink::Memory(Vec::new()),
@@ -254,14 +248,14 @@ impl Output {
 
 const WARNING: Style = AnsiColor::Yellow.on_default().bold();
 
-/// [`Output::warn`] for a task that runs while the owner of the [`Output`] waits.
+/// Like [`Output::warn`], for tasks that run while the [`Output`] is borrowed elsewhere.
 pub fn warn_directly(message: impl fmt::Display) {
     write_message("warning: ", WARNING, &printable(&message.to_string()));
 }
 
 fn write_message(prefix: &str, style: Style, message: &str) {
-    // anstream strips the style where stderr is no terminal or NO_COLOR is set. Talk that cannot be
-    // written is lost: there is no third stream to complain on.
+    // anstream strips the style if stderr is not a terminal or NO_COLOR is set. A write error is ignored, because there
+    // is nowhere to report it.
     let _ = writeln!(anstream::stderr(), "{style}{prefix}{style:#}{message}");
 }
 
@@ -299,13 +293,14 @@ fn is_unread(stream: impl AsFd, timeout: Option<&Timespec>) -> bool {
         && watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }
 
-/// How wide the terminal is that `stream` goes to; `None` where it goes elsewhere.
+/// The terminal's width; `None` if `stream` is not a terminal.
 fn screen_columns(stream: impl AsFd) -> Option<usize> {
     let size = rustix::termios::tcgetwinsize(stream).ok()?;
     Some(usize::from(size.ws_col)).filter(|&columns| columns > 0)
 }
 
-/// Compact JSON whose strings hold nothing that acts on a terminal. JSON itself asks for that below U+0020 alone.
+/// Compact JSON that escapes every character that could control a terminal. JSON itself requires this only below
+/// U+0020.
 struct PrintableJson;
 
 impl serde_json::ser::Formatter for PrintableJson {
@@ -323,12 +318,11 @@ impl serde_json::ser::Formatter for PrintableJson {
     }
 }
 
-/// Between two columns.
+/// Spaces between columns.
 const GAP: usize = 2;
 
-/// Columns for people: headed, padded with spaces, numbers to the right, no lines drawn, so that `grep` and `awk` work
-/// on it. A row is one line; on a terminal that is too narrow for it, it goes on in further ones, broken between columns
-/// alone. Programs ask for `--json`.
+/// A human-readable table, padded with spaces and without borders, so that `grep` and `awk` work on it. A row is one
+/// line; on a narrow terminal it wraps between columns. Programs should use `--json`.
 #[derive(Debug)]
 pub struct Table {
     headings: Vec<String>,
@@ -336,7 +330,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// A table with these headings; one that begins with `>` stands over numbers and is aligned right.
+    /// A heading that begins with `>` marks a right-aligned column.
     #[must_use]
     pub fn new<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
         Self { headings: headings.into_iter().map(str::to_owned).collect(), rows: Vec::new() }
@@ -365,7 +359,7 @@ impl Table {
         text
     }
 
-    /// The columns of each line that a row takes.
+    /// The columns on each line of a wrapped row.
     fn parts(&self, screen: Option<usize>) -> Vec<Range<usize>> {
         let all = 0..self.headings.len();
         let Some(screen) = screen else { return vec![all] };
@@ -382,7 +376,6 @@ impl Table {
         parts
     }
 
-    /// Some of the columns, laid out.
     fn columns(&self, columns: Range<usize>) -> comfy_table::Table {
         let mut table = comfy_table::Table::new();
         table.load_style(comfy_table::presets::NOTHING);

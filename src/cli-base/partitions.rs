@@ -1,4 +1,4 @@
-//! `TOPIC[:PARTITIONS]`: which partitions of a topic a command is about.
+//! `TOPIC[:PARTITIONS]`: selecting partitions on the command line.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -19,13 +19,13 @@ pub struct Partitions {
 }
 
 impl Partitions {
-    /// Whether it means all partitions of its topic.
+    /// Whether all partitions of the topic are selected.
     #[must_use]
     pub fn is_whole(&self) -> bool {
         self.ranges.is_empty()
     }
 
-    /// Whether it means this partition.
+    /// Whether this partition is selected.
     #[must_use]
     pub fn names(&self, topic: &str, partition: i32) -> bool {
         let in_range = |&(first, last): &(i32, i32)| (first..=last).contains(&partition);
@@ -50,20 +50,19 @@ impl FromStr for Partitions {
     }
 }
 
-/// What is said of a topic that is not there, and where to look for the others.
 #[must_use]
 pub fn no_such_topic(name: &str) -> String {
     format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
 }
 
-/// What is said of a topic that a cluster tells nothing about for want of a right.
+/// The error for a topic that the client is not authorized to describe.
 #[must_use]
 pub fn hidden_topic(cluster: &Cluster, name: &str) -> String {
     let denial = not_authorized_message(cluster.options(), "describe", &format!("topic:{name}"));
     format!("cannot access topic {name}, which may or may not exist: {denial}")
 }
 
-/// Reads `0,2-4`.
+/// Parses `0,2-4`.
 pub fn parse_ranges(text: &str) -> Result<Vec<(i32, i32)>, String> {
     let number = |text: &str| text.parse::<i32>().ok().filter(|&number| number >= 0);
     let range = |part: &str| match part.split_once('-') {
@@ -76,8 +75,8 @@ pub fn parse_ranges(text: &str) -> Result<Vec<(i32, i32)>, String> {
     })
 }
 
-/// The single partitions, by what there is in each topic, in order and each once. What is asked for and not
-/// there is said, and the second value is false.
+/// Expands selections into existing partitions, sorted and deduplicated. Reports missing topics and partitions; the
+/// flag is false if there were any.
 pub fn expand<'a>(
     selection: impl IntoIterator<Item = &'a Partitions>,
     of_topic: impl Fn(&str) -> Option<Vec<i32>>,
@@ -115,7 +114,7 @@ pub fn expand<'a>(
     (found, complete)
 }
 
-/// The partitions that are meant, by the cluster's metadata; false where some are not there.
+/// Like [`expand`], using the cluster's metadata.
 pub async fn expand_in_cluster<'a>(
     cluster: &Cluster,
     selection: impl IntoIterator<Item = &'a Partitions> + Clone,
@@ -140,7 +139,7 @@ pub async fn expand_in_cluster<'a>(
     Ok((found, complete && hidden.is_empty()))
 }
 
-/// Partitions as people write them: `orders:0,2-4 returns:1`.
+/// Formats partitions as they are typed: `orders:0,2-4 returns:1`.
 #[must_use]
 pub fn format_partitions(partitions: &BTreeMap<String, Vec<i32>>) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {

@@ -1,5 +1,5 @@
-//! Questions that several commands put to a cluster, and their answers as plain facts. Reading a directory
-//! (`directory.rs`) answers in the same facts, so that what prints them need not know where they came from.
+//! Requests that several commands share: ListOffsets, DescribeLogDirs and DescribeConfigs. [`crate::directory`] returns
+//! the same result types, so printing is independent of the source.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,28 +21,26 @@ use tokio::task::JoinSet;
 pub const LATEST: i64 = -1;
 /// `ListOffsets`: the log start offset.
 pub const EARLIEST: i64 = -2;
-/// `ListOffsets`: the record with the largest timestamp. Older versions would look for a time before 1970.
+/// `ListOffsets`: the record with the largest timestamp. Older versions would treat it as a time before 1970.
 pub const MAX_TIMESTAMP: i64 = -3;
 const MAX_TIMESTAMP_FROM: i16 = 7;
-/// The first `DescribeConfigs` that has the brokers' own explanations.
+/// The first DescribeConfigs version that returns documentation.
 const DOCUMENTATION_FROM: i16 = 3;
 
-/// What `ListOffsets` found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FoundOffset {
-    /// `None` where there is no such record.
+    /// `None` if there is no such record.
     pub offset: Option<Offset>,
-    /// The record's timestamp, where one was looked up.
+    /// Set for lookups by timestamp.
     pub timestamp_ms: Option<i64>,
-    /// The epoch the record was written in, where it is known.
     pub leader_epoch: Option<LeaderEpoch>,
 }
 
-/// Answers by partition; each may fail alone.
+/// Results by partition, each of which may fail independently.
 pub type Offsets = BTreeMap<TopicPartition, Result<FoundOffset, ClientError>>;
 
-/// Looks up `timestamp` (a time, or one of the constants above) in each partition, at its leader. One that has none is
-/// waited for as long as [`klamm_client::ClientOptions::timeout_after`] says.
+/// Looks up `timestamp` (a time, or one of the constants above) at each partition's leader. Waits for a missing leader
+/// as long as [`klamm_client::ClientOptions::timeout_after`] allows.
 pub async fn offsets_at(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -52,7 +50,7 @@ pub async fn offsets_at(
     offsets_within(cluster, partitions, (timestamp, isolation), cluster.options().api_timeout).await
 }
 
-/// [`offsets_at`], waiting no longer than `patience` for leaders that move or are missing.
+/// Like [`offsets_at`], but waits at most `timeout` for moving or missing leaders.
 pub async fn offsets_within(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -87,7 +85,7 @@ pub async fn offsets_within(
     found
 }
 
-/// Where partitions begin and where they end. One that was waited for in vain is so once.
+/// The start and end offsets of partitions. A partition whose first lookup fails is not waited for again.
 pub async fn bounds_of(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -103,7 +101,7 @@ pub async fn bounds_of(
     both.collect()
 }
 
-/// What went wrong with a partition, with its name.
+/// Formats `error` so that it names the partition exactly once.
 #[must_use]
 pub fn partition_error_message(partition: &TopicPartition, error: &ClientError) -> String {
     match error {
@@ -113,14 +111,14 @@ pub fn partition_error_message(partition: &TopicPartition, error: &ClientError) 
     }
 }
 
-/// Whether another try may help. Where no broker answers, it was tried for long enough.
+/// `NoBroker` is not retried, because the client has already retried until its timeout.
 fn should_retry(error: &ClientError) -> bool {
     error.is_retriable() && !matches!(error, ClientError::NoBroker { .. })
 }
 
 type Outcomes = Vec<(TopicPartition, Result<FoundOffset, ClientError>)>;
 
-/// One request to each leader, all at the same time.
+/// Sends one request to each leader, concurrently.
 async fn query_leaders(
     cluster: &Cluster,
     partitions: &[TopicPartition],
@@ -149,7 +147,6 @@ async fn query_leaders(
     outcomes
 }
 
-/// What an answer says of each partition that was asked about.
 fn outcomes_by_partition(partitions: Vec<TopicPartition>, response: ListOffsetsResponse) -> Outcomes {
     let mut results: BTreeMap<(Str, i32), Result<FoundOffset, ClientError>> = BTreeMap::new();
     for topic in response.topics {
@@ -223,37 +220,33 @@ fn list_offsets_request(partitions: &[TopicPartition], timestamp: i64, isolation
     }
 }
 
-/// One replica in a log directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaSize {
     pub partition: TopicPartition,
-    /// Bytes of its `.log` files.
+    /// Total size of its `.log` files.
     pub size_bytes: i64,
-    /// How far it is behind.
     pub offset_lag: i64,
-    /// Whether it is on its way into this directory.
+    /// Whether it is a future replica that is being moved into this directory.
     pub is_future: bool,
 }
 
-/// One log directory of one broker.
 #[derive(Debug, Clone)]
 pub struct LogDir {
-    /// Whose it is; `None` where a directory does not say.
+    /// `None` for a directory without a node id.
     pub broker: Option<BrokerId>,
-    /// Where it is, as the broker names it.
     pub path: String,
-    /// Why it cannot be used.
+    /// Why the directory is offline.
     pub error: Option<String>,
-    /// Size of its file system, where the broker tells.
+    /// Size of the file system, if the broker reports it.
     pub total_bytes: Option<i64>,
-    /// What of that is free, where the broker tells.
+    /// Free space, if the broker reports it.
     pub usable_bytes: Option<i64>,
-    /// Whether it takes no new partitions.
+    /// A cordoned directory receives no new partitions.
     pub is_cordoned: bool,
     pub replicas: Vec<ReplicaSize>,
 }
 
-/// The log directories of `broker`, with the replicas of `topics` (of all, where that is `None`).
+/// The log directories of `broker`, with the replicas of `topics`, or of all topics if that is `None`.
 pub async fn log_dirs(
     cluster: &Cluster,
     broker: BrokerId,
@@ -300,10 +293,7 @@ fn log_dir(broker: BrokerId, result: &DescribeLogDirsResult) -> LogDir {
     }
 }
 
-/// Asks for configurations, of `broker` where the question is about one, else of any.
-///
-/// # Errors
-/// Where no broker answers. What is refused for a single resource stands in its result.
+/// Sends DescribeConfigs to `broker`, or to any broker. Errors for individual resources are returned in their results.
 pub async fn configs(
     cluster: &Cluster,
     broker: Option<BrokerId>,

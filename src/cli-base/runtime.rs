@@ -1,4 +1,4 @@
-//! The runtime of a command, with one copy of tokio's code for all that commands wait for.
+//! A tokio runtime whose `block_on` is compiled once instead of for each command's future.
 
 use std::io;
 use std::ops::Deref;
@@ -11,7 +11,7 @@ use tokio::runtime::Builder;
 pub struct Runtime(tokio::runtime::Runtime);
 
 impl Runtime {
-    /// One with so many threads of its own; with none, everything runs on the thread that waits.
+    /// With 0 worker threads, everything runs on the thread that calls [`Self::block_on`].
     pub fn new(threads: usize) -> io::Result<Self> {
         let built = match threads {
             0 => Builder::new_current_thread().enable_all().build(),
@@ -20,7 +20,6 @@ impl Runtime {
         built.map(Self)
     }
 
-    /// Waits for `work`.
     pub fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
         let (mut work, mut outcome) = (pin!(work), None);
         self.finish(pin!(std::future::poll_fn(|context| {
@@ -29,7 +28,7 @@ impl Runtime {
         outcome.unwrap_or_else(|| unreachable!("the work has ended"))
     }
 
-    /// Ends it, and waits for threads that block no longer than `timeout`.
+    /// Waits at most `timeout` for blocking threads.
     pub fn shutdown_timeout(self, timeout: Duration) {
         self.0.shutdown_timeout(timeout);
     }

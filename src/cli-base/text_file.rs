@@ -1,28 +1,24 @@
-//! Text as people save it: with a byte-order mark, in UTF-16, in an older code page.
+//! Reads text files that may have a byte-order mark, or be in UTF-16 or a legacy code page.
 //!
-//! What the first bytes say about the rest is looked at here alone. What a text marks is decoded; what it does not mark
-//! is not guessed, but refused with the command that mends it.
+//! All encoding detection is in this module. Text with a byte-order mark is decoded. Other encodings are not guessed:
+//! they are rejected with the command that converts them.
 
 use std::io::Read as _;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
 
-/// A byte-order mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ByteOrderMark {
-    /// Before UTF-8, where it says nothing about any order.
     Utf8,
-    /// Before UTF-16, low bytes first, as Windows writes it.
+    /// As written by Windows.
     Utf16Little,
-    /// Before UTF-16, high bytes first.
     Utf16Big,
 }
 
 impl ByteOrderMark {
     const ALL: [Self; 3] = [Self::Utf8, Self::Utf16Little, Self::Utf16Big];
 
-    /// The mark's own bytes.
     #[must_use]
     pub fn bytes(self) -> &'static [u8] {
         match self {
@@ -32,20 +28,20 @@ impl ByteOrderMark {
         }
     }
 
-    /// The mark at the front of `text`.
+    /// The mark at the start of `text`.
     #[must_use]
     pub fn of(text: &[u8]) -> Option<Self> {
         Self::ALL.into_iter().find(|mark| text.starts_with(mark.bytes()))
     }
 
-    /// Whether `text` is shorter than a mark that it may begin with.
+    /// Whether `text` is a proper prefix of a mark, so that more input is needed.
     #[must_use]
     pub fn may_follow(text: &[u8]) -> bool {
         Self::ALL.into_iter().any(|mark| text.len() < mark.bytes().len() && mark.bytes().starts_with(text))
     }
 }
 
-/// What `iconv` calls the UTF-16 that `text` seems to be in without a mark: every other byte of its beginning is zero.
+/// Detects UTF-16 without a mark by its alternating zero bytes, and returns the name that `iconv` uses for it.
 #[must_use]
 pub fn unmarked_utf16(text: &[u8]) -> Option<&'static str> {
     match text {
@@ -55,10 +51,7 @@ pub fn unmarked_utf16(text: &[u8]) -> Option<&'static str> {
     }
 }
 
-/// The text of a whole file; `-` is standard input.
-///
-/// # Errors
-/// A file that cannot be read, or that is no text.
+/// Reads and decodes a whole file; `-` is standard input.
 pub fn read(path: &Path) -> anyhow::Result<String> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
@@ -71,17 +64,16 @@ pub fn read(path: &Path) -> anyhow::Result<String> {
     decode(&bytes).map_err(|why| anyhow!("{name}: {why}"))
 }
 
-/// The text that `bytes` are, without its mark; lines that end in `\r` alone, as spreadsheets save them for a Macintosh,
-/// end in `\n`.
+/// Decodes `bytes` and drops the mark. Lone `\r` line endings, which spreadsheets write for classic Mac OS, become
+/// `\n`.
 ///
-/// # Errors
-/// What they are instead, and what makes text of them.
+/// The error names the detected encoding and how to convert it.
 pub fn decode(bytes: &[u8]) -> Result<String, String> {
     let text = characters(bytes)?;
     Ok(if text.contains('\n') { text } else { text.replace('\r', "\n") })
 }
 
-/// A warning for a password with a blank at either end, which an editor does not show. The password is taken as it is.
+/// Warns about leading or trailing whitespace, which editors do not show. The password is not trimmed.
 #[must_use]
 pub fn password_warning(password: &str) -> Option<&'static str> {
     (password.trim() != password).then_some(

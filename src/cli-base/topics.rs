@@ -1,4 +1,4 @@
-//! What is known of topics: facts, wherever they come from.
+//! Descriptions of topics, and the requests that fill them in from a cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,56 +12,48 @@ use serde::Serialize;
 
 use crate::queries::{self, EARLIEST, LATEST};
 
-/// `DescribeConfigs`' type of a topic.
+/// The topic resource type of DescribeConfigs.
 const TOPIC_RESOURCE: i8 = 2;
-/// `DescribeConfigs`' source of a value that was set on the topic itself.
+/// The `ConfigSource` of a topic-level override.
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
-/// How many partitions a broker describes in one answer.
+/// Partitions per DescribeTopicPartitions response.
 const PARTITION_LIMIT: i32 = 2_000;
 
-/// One topic.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct TopicView {
     pub topic: String,
-    /// Its id, 22 characters; none before Kafka 2.8.
+    /// The topic id (22 characters); `None` before Kafka 2.8.
     pub id: Option<String>,
-    /// Whether Kafka keeps it for itself.
     pub internal: bool,
-    /// Its partitions in order.
     pub partitions: Vec<PartitionView>,
-    /// What was set on the topic itself.
+    /// Topic-level overrides.
     pub configs: BTreeMap<String, Option<String>>,
-    /// What `min.insync.replicas` comes to.
+    /// The effective `min.insync.replicas`.
     pub min_insync_replicas: Option<usize>,
 }
 
-/// One partition.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct PartitionView {
     pub partition: i32,
-    /// Who leads it; `None` while nobody does.
     pub leader: Option<i32>,
-    /// How many leaders it has had.
     pub leader_epoch: Option<i32>,
-    /// Who keeps it, the preferred leader first.
+    /// The preferred leader is first.
     pub replicas: Vec<i32>,
-    /// Who of them is in sync.
     pub isr: Vec<i32>,
-    /// Who may lead although not in sync.
+    /// Eligible leader replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
-    /// Who of them is not there.
+    /// Offline replicas.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub offline: Vec<i32>,
-    /// The first offset.
     pub start_offset: Option<i64>,
     pub end_offset: Option<i64>,
-    /// Bytes on the leader's disk.
+    /// Size of the leader replica.
     pub size_bytes: Option<i64>,
 }
 
 impl TopicView {
-    /// The number of replicas of its first partition.
+    /// Taken from the first partition.
     #[must_use]
     pub fn replication_factor(&self) -> usize {
         self.partitions.first().map_or(0, |partition| partition.replicas.len())
@@ -69,14 +61,13 @@ impl TopicView {
 }
 
 impl PartitionView {
-    /// Whether a replica lags behind or is gone.
     #[must_use]
     pub fn is_under_replicated(&self) -> bool {
         self.isr.len() < self.replicas.len()
     }
 }
 
-/// All topics with what the metadata tells.
+/// All topics, with only the fields that a Metadata response has.
 #[must_use]
 pub fn outline(metadata: &ClusterMetadata) -> Vec<TopicView> {
     metadata.topics.values().map(|topic| outline_topic(topic)).collect()
@@ -102,7 +93,7 @@ fn outline_topic(topic: &TopicMetadata) -> TopicView {
     }
 }
 
-/// Adds offsets, sizes, configurations and eligible leaders to outlines; returns what could not be learned.
+/// Adds offsets, sizes, configurations and eligible leader replicas. Returns the errors of failed lookups.
 pub async fn complete(cluster: &Cluster, topics: &mut [TopicView]) -> Vec<ClientError> {
     let mut errors = Vec::new();
     if !topics.is_empty() {
@@ -115,7 +106,7 @@ pub async fn complete(cluster: &Cluster, topics: &mut [TopicView]) -> Vec<Client
 }
 
 async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], errors: &mut Vec<ClientError>) {
-    // A partition without a leader has nobody to ask; the table says so by itself.
+    // Partitions without a leader cannot be queried; the table already shows them as leaderless.
     let mut led: Vec<TopicPartition> = topics
         .iter()
         .filter_map(|topic| Some((TopicName::new(&topic.topic).ok()?, &topic.partitions)))
@@ -124,11 +115,11 @@ async fn add_offsets(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
             led.map(move |partition| TopicPartition::new(name.clone(), partition.partition))
         })
         .collect();
-    // One that has lost its leader since is nothing to wait for.
+    // Do not wait long for a partition that has just lost its leader.
     let timeout = cluster.options().bootstrap_timeout;
     for timestamp in [EARLIEST, LATEST] {
         let found = queries::offsets_within(cluster, &led, (timestamp, 0), timeout).await;
-        // Who was not answered for once is asked about no second time.
+        // Do not query a failed partition again.
         led.retain(|partition| found.get(partition).is_some_and(Result::is_ok));
         for (partition, outcome) in found {
             let view = find(topics, partition.topic.as_str(), partition.partition);
@@ -196,7 +187,7 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
     }
 }
 
-/// Brokers before 3.7 do not know the question; then there are none.
+/// Brokers before 3.7 do not support DescribeTopicPartitions; the ELR then stays empty.
 async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
     let names =
         topics.iter().map(|topic| TopicRequest { name: topic.topic.as_str().into(), ..Default::default() });
@@ -221,7 +212,7 @@ async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
             partition_index: next.partition_index,
             ..Default::default()
         };
-        // A cursor that does not move would keep us here.
+        // A cursor that does not advance would loop forever.
         if request.cursor.as_ref() == Some(&cursor) {
             return;
         }
@@ -234,7 +225,7 @@ fn find<'a>(topics: &'a mut [TopicView], name: &str, partition: i32) -> Option<&
     topic.partitions.iter_mut().find(|view| view.partition == partition)
 }
 
-/// A warning for a new topic that got a single replica by default, where the cluster could hold more.
+/// Warns that a new topic got one replica by default, although the cluster has several brokers.
 pub fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> {
     let brokers = cluster.latest().brokers.len();
     (brokers > 1).then(|| {

@@ -1,4 +1,5 @@
-//! `klamm man` and `klamm completions`: what the clap tree makes of itself, wherever the binary was installed.
+//! `klamm man` and `klamm completions`. Both are generated from the clap definition at run time, so they need no
+//! installed files.
 
 use std::io::{self, Write as _};
 use std::process::{Command as Process, Stdio};
@@ -45,7 +46,6 @@ pub struct CompletionsArgs {
     shell: Shell,
 }
 
-/// Runs `klamm man`.
 pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let name = args.names.join(" ");
     let page = if name == SETTINGS {
@@ -68,18 +68,16 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let mut man =
         Process::new("man").args(["-l", "-"]).stdin(Stdio::piped()).spawn().with_context(instead)?;
-    // Whoever leaves the pager early has read enough.
+    // A broken pipe means that the user quit the pager early.
     let _ = man.stdin.take().map(|mut stdin| stdin.write_all(&page));
     if man.wait()?.success() { Ok(Exit::Done) } else { Err(anyhow!(instead())) }
 }
 
-/// Runs `klamm completions`.
 pub fn print_completions(args: &CompletionsArgs, output: &mut Output) -> anyhow::Result<Exit> {
     output.write_all(&completions(args.shell))?;
     Ok(Exit::Done)
 }
 
-/// The completions for a shell.
 #[must_use]
 pub fn completions(shell: Shell) -> Vec<u8> {
     let mut text = Vec::new();
@@ -87,7 +85,7 @@ pub fn completions(shell: Shell) -> Vec<u8> {
     text
 }
 
-/// Every manual page, by the name of its file.
+/// All manual pages, with their file names.
 pub fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
     fn add(command: &Command, pages: &mut Vec<(String, Vec<u8>)>) -> io::Result<()> {
         pages.push((Man::new(command.clone()).get_filename(), page(command)?));
@@ -100,7 +98,7 @@ pub fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
     Ok(pages)
 }
 
-/// One page. What stands behind a command's help are notes, which flow, and examples, which are to be copied.
+/// Renders one page. The command's `after_help` becomes a filled NOTES section and a verbatim EXAMPLES section.
 fn page(command: &Command) -> io::Result<Vec<u8>> {
     let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let (notes, examples) = after.split_once("Examples:\n").unwrap_or((&after, ""));
@@ -115,12 +113,12 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
         behind.text([roman(example.strip_prefix("  ").unwrap_or(example))]);
     }
     behind.control("fi", []);
-    // The page's own name for a straight apostrophe: a plain one is set as a curved one, which no shell takes.
+    // roff renders a plain apostrophe as a curly quote, which cannot be pasted into a shell.
     page.extend_from_slice(behind.to_roff().replace('\'', "\\*(Aq").as_bytes());
     Ok(page)
 }
 
-/// The page `klamm.properties(5)`: every configuration key that Kafka documents, from the table of keys.
+/// The page `klamm.properties(5)`, generated from the table of configuration keys.
 #[must_use]
 pub fn settings_page() -> Vec<u8> {
     let mut page = Roff::new();
@@ -147,7 +145,7 @@ pub fn settings_page() -> Vec<u8> {
     page.render().into_bytes()
 }
 
-/// Type, default, range, and whether a running broker takes a new value.
+/// A key's type, default, valid values and update mode.
 fn facts(key: &ConfigKey) -> String {
     let shown = |fallback: Fallback| match fallback {
         Fallback::Null => "not set",

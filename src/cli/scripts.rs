@@ -1,13 +1,13 @@
-//! klamm under the names of Kafka's scripts: a link `kafka-topics` or `kafka-topics.sh` to the binary is `klamm topics`, and
-//! [`super::flag_aliases`] reads the flags behind it.
+//! Runs klamm under the names of Kafka's scripts: a link to the binary named `kafka-topics` or `kafka-topics.sh` is
+//! `klamm topics`. [`super::flag_aliases`] then translates the flags, and rejects unsupported actions with a hint.
 //!
-//! Some scripts have actions, as in `kafka-features describe`; those that klamm lacks are answered by `flag_aliases`, too. A script
-//! changes at once what klamm's own words would only show: that is what its callers count on.
+//! Kafka's scripts apply changes immediately and their callers rely on that, so `--execute` is added where klamm would
+//! default to a dry run.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-/// What follows `kafka-` in a script's name, its action where it has any, and the words of klamm that they stand for.
+/// Rows of script name without `kafka-`, its action if any, and the equivalent klamm arguments.
 const SCRIPTS: &[(&str, &str, &[&str])] = &[
     ("acls", "", &["acls"]),
     ("broker-api-versions", "", &["cluster", "nodes"]),
@@ -51,15 +51,15 @@ const SCRIPTS: &[(&str, &str, &[&str])] = &[
     ("transactions", "", &["transactions"]),
 ];
 
-/// Flags of scripts that take one of the words above away.
+/// Script flags that suppress one of the arguments above.
 const OVERRIDES: [(&str, &str); 2] = [("--dry-run", "--execute"), ("--unsafe", "--downgrade")];
 
-/// Flags behind which `kafka-producer-perf-test` has properties of the producer, and those that are flags here.
+/// The flags of `kafka-producer-perf-test` that take producer properties, and the properties that are flags in klamm.
 const PROPERTIES: [&str; 2] = ["--producer-props", "--command-property"];
 const FLAGS: [(&str, &str); 3] =
     [("bootstrap.servers", "--bootstrap"), ("acks", "--acks"), ("compression.type", "--compression")];
 
-/// The line with klamm's words in place of a script's name.
+/// Replaces a script name with the equivalent klamm command.
 pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
     let Some(script) = line.first().and_then(|program| script(program)) else { return line };
     let mut rest = line[1..].to_vec();
@@ -75,7 +75,7 @@ pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
     match script.as_str() {
         "producer-perf-test" => rest = with_properties(rest),
         "console-share-consumer" => rest = with_printer(rest),
-        // It is the directory's id; elsewhere a directory.
+        // In this script -d is a directory id, not a log directory.
         "metadata-quorum" => {
             rest.iter_mut().filter(|word| *word == "-d").for_each(|word| *word = "--directory".into());
         }
@@ -96,7 +96,8 @@ fn script(program: &OsStr) -> Option<String> {
     Some(name.to_owned())
 }
 
-/// The script's default group, and a command that prints each record and answers as `--reject` or `--release` say.
+/// Adds the script's default group, and a command that prints each record and acknowledges it as `--reject` or
+/// `--release` specify.
 fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
     let has = |flag: &str| rest.iter().any(|word| word.to_string_lossy().split('=').next() == Some(flag));
     let group = (!has("--group")).then_some("--group=console-share-consumer");
@@ -110,7 +111,7 @@ fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
     rest
 }
 
-/// Each property as a flag of its own: one flag of the script has several.
+/// Converts each property to its own flag; the script takes several after one flag.
 fn with_properties(rest: Vec<OsString>) -> Vec<OsString> {
     let (mut translated, mut are_properties) = (Vec::new(), false);
     for word in rest {

@@ -1,4 +1,4 @@
-//! `acls can` and `acls of`: what somebody may do, and which entry says so.
+//! `acls can` and `acls of`: a principal's effective permissions, and the ACLs that determine them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -70,7 +70,7 @@ struct QueryOptions {
     connection: Connection,
 }
 
-/// A question and its answer.
+/// One operation on one resource, and the decision for it.
 struct AccessCheck {
     resource: Resource,
     operation: Operation,
@@ -99,7 +99,6 @@ fn yes_or_no(decision: &Decision) -> &'static str {
     if decision.allows() { "yes" } else { "no" }
 }
 
-/// Answers each question.
 pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (who, options) = (&args.who.0, &args.options);
     let requested = combine(&args.terms)?.into_iter().flat_map(|(resource, operation)| {
@@ -151,14 +150,13 @@ pub(super) fn can(args: &CanArgs, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Says which entries hold for some addresses alone, and were not asked about.
+/// Lists the host-specific entries that were not evaluated.
 fn report_host_specific<'e>(entries: impl Iterator<Item = &'e Entry>, output: &mut Output) {
     for entry in entries.collect::<BTreeSet<_>>() {
         output.info(format_args!("not evaluated without '--host ADDRESS': {entry}"));
     }
 }
 
-/// Shows what follows from the entries about somebody.
 pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (who, options) = (&*args.who.0, &args.options);
     block_on(0, async {
@@ -168,7 +166,7 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let is_super_user = authorizer.is_some_and(|it| it.super_users.contains(who));
         let evaluator = Evaluator::new(&entries, options.host);
         let resources: BTreeSet<&Resource> = entries.iter().map(|entry| &entry.resource).collect();
-        // By the entry that decides, so that a right to everything takes one line.
+        // Grouped by the deciding entry, so that an ACL for all operations takes one line.
         let mut accesses: BTreeMap<(&Resource, Entry), Vec<Operation>> = BTreeMap::new();
         for resource in resources {
             for operation in resource.kind.operations() {
@@ -210,7 +208,7 @@ pub(super) fn of(args: &OfArgs, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 impl Resource {
-    /// Finds all entries that hold for it.
+    /// A filter for all entries that apply to this resource.
     pub(super) fn matching_filter(&self) -> AclFilter<'_> {
         AclFilter {
             resource_type: Some(self.kind),

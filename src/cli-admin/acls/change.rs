@@ -100,7 +100,7 @@ pub(super) struct RevokeArgs {
     connection: Connection,
 }
 
-/// An address, a range or `*`, as brokers compare them.
+/// Normalizes an address, a CIDR range or `*` to the form that brokers compare.
 fn host(text: &str) -> Result<String, String> {
     if text == ANY {
         return Ok(text.to_owned());
@@ -110,7 +110,7 @@ fn host(text: &str) -> Result<String, String> {
     }
     match text.parse() {
         Ok(IpAddr::V4(address)) => Ok(address.to_string()),
-        // Java writes every group of digits.
+        // Java does not abbreviate zero groups.
         Ok(IpAddr::V6(address)) => Ok(address.segments().map(|group| format!("{group:x}")).join(":")),
         Err(_) => {
             Err("an IP address is expected, or a range such as 10.0.0.0/8: ACLs do not support host names"
@@ -124,7 +124,7 @@ pub(super) fn allow(args: &AllowArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 pub(super) fn deny(args: &DenyArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    // Who may not write does not produce, and may still see the topic.
+    // Denying Write is enough to stop a producer, and leaves the topic visible.
     let deciding = |access: &Access| match access {
         Access::Produce => Access::Operation(Operation::Write),
         Access::Consume => Access::Operation(Operation::Read),
@@ -137,7 +137,7 @@ pub(super) fn deny(args: &DenyArgs, output: &mut Output) -> anyhow::Result<Exit>
     add(&args.new, Permission::Deny, &terms.collect::<Vec<_>>(), output)
 }
 
-/// Adds the entries that are not there yet.
+/// Creates the entries that do not exist yet.
 fn add(
     args: &AddOptions,
     permission: Permission,
@@ -191,7 +191,7 @@ fn add(
     })
 }
 
-/// Warns of rights that were given and that other entries deny.
+/// Warns about new allow entries that a deny entry overrides.
 fn warn_still_denied(given: &Entries, all: &Entries, output: &mut Output) {
     for (host, entries) in by_host(given) {
         let evaluator = Evaluator::new(all, host);
@@ -209,7 +209,7 @@ fn warn_still_denied(given: &Entries, all: &Entries, output: &mut Output) {
     }
 }
 
-/// Warns of rights that were taken back and that other entries give.
+/// Warns about revoked permissions that other entries still grant.
 fn warn_still_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
     let taken: Entries = taken.iter().map(|entry| (*entry).clone()).collect();
     for (host, entries) in by_host(&taken) {
@@ -229,7 +229,7 @@ fn warn_still_allowed(taken: &[&Entry], left: &Entries, output: &mut Output) {
     }
 }
 
-/// Entries with an address that they hold for.
+/// Groups entries by a client address that they apply to.
 fn by_host(entries: &Entries) -> Vec<(Option<IpAddr>, Vec<&Entry>)> {
     let mut groups: Vec<(Option<IpAddr>, Vec<&Entry>)> = Vec::new();
     for entry in entries {
@@ -242,7 +242,6 @@ fn by_host(entries: &Entries) -> Vec<(Option<IpAddr>, Vec<&Entry>)> {
     groups
 }
 
-/// Removes what is named, or shows what would be removed.
 pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let selection = EntryFilter::read(&args.terms)?;
     let executes = args.execute || selection.is_fully_specified();

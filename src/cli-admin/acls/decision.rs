@@ -1,5 +1,6 @@
-//! What brokers decide, and by which entry. Their own code decides here too. Who is a super user, and whether a resource
-//! without entries is open to everybody, stands in the configuration of the brokers, and not every cluster tells it.
+//! Evaluates ACLs with the brokers' own authorizer code, and identifies the deciding entry.
+//!
+//! `super.users` and `allow.everyone.if.no.acl.found` are broker settings, which not every cluster discloses.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,25 +11,24 @@ use super::entry::Entry;
 use super::requests::Entries;
 use super::syntax::{Resource, word};
 
-/// Decides by entries, which must have all that could matter.
+/// `entries` must include every entry that could apply.
 pub(super) struct Evaluator<'e> {
     entries: &'e Entries,
     index: AclIndex,
-    /// What the brokers are configured with, as far as it is known.
+    /// The brokers' authorizer configuration, as far as it is known.
     authorizer: Authorizer,
-    /// Where the asker comes from. Without it only entries count that hold everywhere.
+    /// The client address. Without it, only entries for all hosts are evaluated.
     host: Option<IpAddr>,
 }
 
-/// What was decided.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// `super.users` has them.
+    /// The principal is in `super.users`.
     SuperUser,
     By(Entry),
-    /// The resource has no entries, and `allow.everyone.if.no.acl.found` leaves it open.
+    /// The resource has no entries, and `allow.everyone.if.no.acl.found` allows access.
     Open,
-    /// No entry says anything: it is denied, unless the resource has no entries and the brokers leave such ones open.
+    /// No entry matches. Access is denied, unless the resource has no entries and the brokers allow that case.
     NoMatch {
         has_entries: bool,
     },
@@ -41,7 +41,7 @@ impl<'e> Evaluator<'e> {
         Self { entries, index, authorizer: Authorizer::default(), host }
     }
 
-    /// Decides by what the brokers are configured with, too.
+    /// Also applies the brokers' authorizer configuration.
     pub(super) fn with(self, authorizer: Authorizer) -> Self {
         Self { authorizer, ..self }
     }
@@ -53,7 +53,7 @@ impl<'e> Evaluator<'e> {
         match self.authorizer.authorize(&self.index, &requester, operation, (resource.kind, &name)) {
             Rule::Entry(acl) => Decision::By(Entry::from(&acl)),
             Rule::SuperUser => Decision::SuperUser,
-            // Without the asker's address some entries are not in the index, and the resource has them all the same.
+            // Without a client address, host-specific entries are not in the index, but the resource still has them.
             Rule::Default { allows } => match self.about(resource).next().is_some() {
                 false if allows => Decision::Open,
                 has_entries => Decision::NoMatch { has_entries },
@@ -61,7 +61,7 @@ impl<'e> Evaluator<'e> {
         }
     }
 
-    /// Entries that would have a say if the asker came from the right address.
+    /// The entries that would apply if the client connected from their host.
     pub(super) fn host_specific(
         &self,
         who: &str,
@@ -98,7 +98,6 @@ impl Decision {
         }
     }
 
-    /// Why it is so.
     pub(super) fn reason(&self, operation: Operation) -> String {
         match self {
             Self::SuperUser => "super user (super.users)".to_owned(),
@@ -126,7 +125,7 @@ mod tests {
     use super::super::syntax::{Term, combine};
     use super::*;
 
-    /// Reads `allow User:anna read topic:orders`, with a host where there is a fifth word.
+    /// Parses `allow User:anna read topic:orders`; an optional fifth word is the host.
     fn entry(line: &str) -> Entry {
         let terms: Vec<&str> = line.split(' ').collect();
         let about: Vec<Term> = terms[2..4].iter().map(|word| Term::parse_concrete(word).unwrap()).collect();

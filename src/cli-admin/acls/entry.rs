@@ -1,4 +1,4 @@
-//! An entry of the cluster's access control list, in words: `allow User:anna read topic:orders`.
+//! An ACL binding and its text form: `allow User:anna read topic:orders`.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::syntax::{Resource, word};
 
-/// See the module. The order is that of lists.
+/// The field order determines the sort order of listings.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub resource: Resource,
@@ -31,7 +31,7 @@ impl Entry {
         }
     }
 
-    /// In Kafka's words, with what has become of it.
+    /// Uses Kafka's names. `more` adds a flag such as `added` or `removed`.
     pub(super) fn json(&self, more: Option<(&str, bool)>) -> Value {
         let mut value = json!({
             "resource_type": self.resource.kind.name(),

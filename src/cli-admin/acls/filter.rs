@@ -1,4 +1,4 @@
-//! Which entries a command is about: `anna`, `topic:orders`, `anna read,write topic:orders`.
+//! Selects ACLs by command-line arguments: `anna`, `topic:orders`, `anna read,write topic:orders`.
 
 use klamm_cli_base::exit::usage;
 use klamm_security::authorization::acl::WILDCARD_PRINCIPAL;
@@ -7,7 +7,7 @@ use klamm_security::authorization::{AclFilter, ResourceType};
 use super::entry::Entry;
 use super::syntax::{Access, Principal, Resource, Term, unknown};
 
-/// What is left out is open.
+/// An empty field matches everything.
 #[derive(Debug, Default)]
 pub(super) struct EntryFilter {
     pub who: Option<Principal>,
@@ -17,16 +17,13 @@ pub(super) struct EntryFilter {
 }
 
 impl EntryFilter {
-    /// Reads words: who comes first, if at all.
-    ///
-    /// # Errors
-    /// A usage mistake: a word that means nothing in its place.
+    /// Parses the arguments. The principal, if any, must come first.
     pub(super) fn read(terms: &[String]) -> anyhow::Result<Self> {
         let mut selection = Self::default();
         for (place, text) in terms.iter().enumerate() {
             let wrong = |why: String| usage(format!("{text:?}: {why}"));
             match Term::read(text).map_err(wrong)? {
-                // `user:anna` is somebody here, and a resource behind somebody.
+                // `user:anna` is a principal in first position, and a resource after that.
                 Term::Resource(Resource { kind: ResourceType::User, .. }) | Term::Other if place == 0 => {
                     selection.who = Some(text.parse().map_err(wrong)?);
                 }
@@ -39,12 +36,12 @@ impl EntryFilter {
         Ok(selection)
     }
 
-    /// Whether it says who, what and to which resource.
+    /// Whether a principal, operations and resources are all given.
     pub(super) fn is_fully_specified(&self) -> bool {
         self.who.is_some() && !self.accesses.is_empty() && !self.resources.is_empty() && self.kinds.is_empty()
     }
 
-    /// Finds all that is wanted, and what else has a say there.
+    /// DescribeAcls filters for the selected entries and all others that affect the same decisions.
     pub(super) fn describe_filters(&self) -> Vec<AclFilter<'_>> {
         let kinds =
             self.kinds.iter().map(|kind| AclFilter { resource_type: Some(*kind), ..AclFilter::EVERY });
@@ -60,21 +57,21 @@ impl EntryFilter {
         filters
     }
 
-    /// Whether an entry is about somebody and something of it.
+    /// Whether the entry's principal and operation are selected.
     fn has(&self, entry: &Entry) -> bool {
         let is_selected = |access: &Access| access.operations(entry.resource.kind).contains(&entry.operation);
         self.who.as_ref().is_none_or(|who| who.0 == entry.principal)
             && (self.accesses.is_empty() || self.accesses.iter().any(is_selected))
     }
 
-    /// Whether an entry says just what is wanted.
+    /// Whether the entry has exactly a selected resource pattern.
     pub(super) fn names(&self, entry: &Entry) -> bool {
         let is_open = self.resources.is_empty() && self.kinds.is_empty();
         let is_named = self.resources.contains(&entry.resource) || self.kinds.contains(&entry.resource.kind);
         self.has(entry) && (is_open || is_named)
     }
 
-    /// Whether an entry holds for what is wanted: for a topic that of its prefix does too.
+    /// Whether the entry applies to a selected resource, including through a prefix or wildcard.
     pub(super) fn concerns(&self, entry: &Entry) -> bool {
         let holds = |resource: &Resource| resource.matching_filter().matches(&entry.acl());
         self.has(entry) && (self.names(entry) || self.resources.iter().any(holds))

@@ -1,5 +1,5 @@
-//! `klamm acls`: who may do what, in words. Kafka's access control list is a list of entries, each of which allows or denies
-//! somebody an operation on resources; here an entry is called an ACL, as Kafka's users call it.
+//! `klamm acls`: manages and evaluates ACLs. As in Kafka, an ACL is a single entry that allows or denies a principal an
+//! operation on a resource pattern.
 
 mod can;
 mod change;

@@ -1,4 +1,4 @@
-//! Reading and changing the list: DescribeAcls, CreateAcls and DeleteAcls.
+//! Reads and changes ACLs: DescribeAcls, CreateAcls and DeleteAcls.
 
 use std::collections::BTreeSet;
 
@@ -21,15 +21,14 @@ use klamm_security::authorization::{AclFilter, Authorizer, Operation, ResourceTy
 use super::entry::Entry;
 use super::syntax::Resource;
 
-/// As many entries as one request removes: brokers do it in one batch.
+/// Entries per DeleteAcls request, which brokers write as one batch.
 const ENTRIES_PER_REQUEST: usize = 1_000;
-/// The type of a broker among what has configurations.
+/// The broker resource type of DescribeConfigs.
 const BROKER: i8 = 4;
 
-/// Entries, sorted, each once.
 pub(super) type Entries = BTreeSet<Entry>;
 
-/// What any of `filters` finds in the cluster, or in the directory.
+/// The entries in the cluster or directory that match any of `filters`.
 pub(super) async fn of_target(
     connection: &Connection,
     filters: &[AclFilter<'_>],
@@ -49,7 +48,7 @@ pub(super) async fn of_target(
     of_cluster(&connection.cluster(output).await?, filters, output).await
 }
 
-/// The same, and what brokers are configured with besides, where they tell it.
+/// Like [`of_target`], plus the authorizer configuration if the brokers disclose it.
 pub(super) async fn with_authorizer(
     connection: &Connection,
     filters: &[AclFilter<'_>],
@@ -63,8 +62,8 @@ pub(super) async fn with_authorizer(
     Ok((entries, authorizer(&cluster).await))
 }
 
-/// What one broker says of its authorizer; all are meant to be configured alike. Apache Kafka hides these values, and not
-/// everybody may ask for them.
+/// The authorizer configuration of one broker; all are assumed to be configured alike. Apache Kafka hides these values,
+/// and describing them requires permission.
 async fn authorizer(cluster: &Cluster) -> Option<Authorizer> {
     const SUPER_USERS: &str = "super.users";
     const OPEN: &str = "allow.everyone.if.no.acl.found";
@@ -79,7 +78,7 @@ async fn authorizer(cluster: &Cluster) -> Option<Authorizer> {
     let results = queries::configs(cluster, Some(broker), vec![resource], false).await.ok()?;
     let configs = &results.first()?.configs;
     let value = |key: &str| configs.iter().find(|config| &*config.name == key)?.value.as_deref();
-    // Who tells one of them tells the other, where it is set.
+    // A broker that discloses one of these also discloses the other, if it is set.
     let (super_users, open) = (value(SUPER_USERS), value(OPEN));
     super_users.or(open)?;
     let super_users = super_users.unwrap_or_default().split(';').map(str::trim);
@@ -89,7 +88,7 @@ async fn authorizer(cluster: &Cluster) -> Option<Authorizer> {
     })
 }
 
-/// What any of `filters` finds in the cluster.
+/// The entries in the cluster that match any of `filters`.
 pub(super) async fn of_cluster(
     cluster: &Cluster,
     filters: &[AclFilter<'_>],
@@ -143,7 +142,6 @@ fn read(resource: &DescribeAclsResource, acl: &AclDescription) -> Option<Entry> 
     })
 }
 
-/// Adds entries.
 pub(super) async fn create(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Result<()> {
     let creation = |entry: &&Entry| AclCreation {
         resource_type: entry.resource.kind.id(),
@@ -163,7 +161,7 @@ pub(super) async fn create(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Res
     Ok(())
 }
 
-/// Removes these entries and no others.
+/// Removes exactly these entries.
 pub(super) async fn delete(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Result<()> {
     let filter = |entry: &&Entry| {
         let acl = entry.acl();
@@ -193,7 +191,7 @@ pub(super) async fn delete(cluster: &Cluster, entries: &[&Entry]) -> anyhow::Res
     Ok(())
 }
 
-/// A refusal, with what leads out of it.
+/// Converts an error code to an error with a remedy.
 fn check(code: i16, message: Option<&str>) -> anyhow::Result<()> {
     let Err(error) = BrokerError::check(code, || "ACLs".to_owned(), message) else { return Ok(()) };
     Err(match error.code {

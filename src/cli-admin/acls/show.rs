@@ -32,7 +32,6 @@ pub(super) struct ListArgs {
     connection: Connection,
 }
 
-/// Prints a row for each entry.
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let selection = EntryFilter::read(&args.terms)?;
     block_on(0, async {

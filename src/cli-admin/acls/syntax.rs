@@ -1,4 +1,4 @@
-//! The words of `klamm acls`: who may do what to which resource, as in `anna read topic:orders-*`.
+//! The argument syntax of `klamm acls`: principal, operations and resources, as in `anna read topic:orders-*`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,11 +10,11 @@ use klamm_security::authorization::acl::{ANY, CLUSTER_NAME, PatternType};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_security::principal::USER;
 
-/// A principal, `User:anna`.
+/// For example `User:anna`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Principal(pub String);
 
-/// What somebody does: one of Kafka's operations, or all that clients need who write or read.
+/// One of Kafka's operations, or the set that a producer or a consumer needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     Operation(Operation),
@@ -22,7 +22,7 @@ pub(super) enum Access {
     Consume,
 }
 
-/// A resource, or all whose names begin alike.
+/// A literal or prefixed resource pattern.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Resource {
     pub kind: ResourceType,
@@ -30,14 +30,14 @@ pub(super) struct Resource {
     pub pattern: PatternType,
 }
 
-/// A word that says what, or to what.
+/// One argument after the principal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Term {
     Access(Vec<Access>),
     Resource(Resource),
     /// All resources of a type, `topic`.
     Kind(ResourceType),
-    /// None of these.
+    /// Unrecognized.
     Other,
 }
 
@@ -60,12 +60,12 @@ impl FromStr for Principal {
     }
 }
 
-/// One of Kafka's names as it is typed.
+/// The command-line spelling of one of Kafka's enum names.
 pub(super) fn word(name: &str) -> String {
     name.to_lowercase().replace('_', "-")
 }
 
-/// Whether `text` is this name of Kafka's, however it is written: `describe-configs`, `DescribeConfigs`.
+/// Compares names ignoring case and separators: `describe-configs`, `DescribeConfigs`.
 fn is_name(text: &str, name: &str) -> bool {
     let letters = |text: &str| text.replace(['-', '_'], "").to_lowercase();
     letters(text) == letters(name)
@@ -83,7 +83,7 @@ impl Access {
         }
     }
 
-    /// What it comes to for a resource of this type; nothing where it means nothing there.
+    /// The operations on a resource of this type; empty if none applies.
     pub(super) fn operations(self, kind: ResourceType) -> Vec<Operation> {
         match (self, kind) {
             (Self::Operation(operation), kind) => {
@@ -110,10 +110,7 @@ impl fmt::Display for Access {
 }
 
 impl Term {
-    /// Reads a word.
-    ///
-    /// # Errors
-    /// It names a type of resource, and no resource.
+    /// Fails if the argument has a resource type with an invalid name.
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let (kind, name) = match text.split_once(':') {
             Some((kind, name)) => (kind, Some(name)),
@@ -133,7 +130,7 @@ impl Term {
         }
     }
 
-    /// Reads a word that must be a right or the name of a resource.
+    /// Like [`Self::read`], but accepts only operations and named resources.
     pub(super) fn parse_concrete(text: &str) -> Result<Self, String> {
         match Self::read(text)? {
             Self::Kind(kind) => {
@@ -146,10 +143,9 @@ impl Term {
     }
 }
 
-/// Every operation and its resource that these words come to: each right counts for the resources where it means something.
+/// Pairs each operation with the resources that it applies to.
 ///
-/// # Errors
-/// A usage mistake where no right or no resource is named, or one of them has nothing to do with the others.
+/// It is a usage error if there is no operation or no resource, or if one of them cannot be paired.
 pub(super) fn combine(terms: &[Term]) -> anyhow::Result<Vec<(Resource, Operation)>> {
     let accesses: Vec<Access> = terms
         .iter()
@@ -191,7 +187,7 @@ pub(super) fn combine(terms: &[Term]) -> anyhow::Result<Vec<(Resource, Operation
     Ok(found)
 }
 
-/// Says what there is instead of `text`.
+/// The error for an unrecognized argument, with the valid choices.
 pub(super) fn unknown(text: &str) -> String {
     let operations = Operation::EACH.iter().map(|known| word(known.name()));
     let accesses: Vec<String> = operations.chain(["produce", "consume"].map(str::to_owned)).collect();
@@ -210,7 +206,7 @@ pub(super) fn unknown(text: &str) -> String {
 }
 
 impl Resource {
-    /// Reads a name: `*` stands for all, and `orders-*` for those that begin so. `\*` at the end is a star.
+    /// `*` is the wildcard and `orders-*` a prefix. A trailing `\*` is a literal asterisk.
     fn new(kind: ResourceType, text: &str) -> Result<Self, String> {
         let of = |name: String, pattern| Self { kind, name, pattern };
         let resource = match text.strip_suffix('*') {
@@ -228,7 +224,7 @@ impl Resource {
         match kind {
             _ if text.is_empty() => Err(format!("missing name after '{}:'", word(kind.name()))),
             ResourceType::Cluster if text != CLUSTER_NAME => Err("'cluster' takes no name".to_owned()),
-            // The name of a user as a resource is that of the principal.
+            // A user resource is named by its principal.
             ResourceType::User if text != ANY && !text.contains(':') => {
                 Ok(Self { name: format!("{USER}:{}", resource.name), ..resource })
             }
@@ -236,7 +232,7 @@ impl Resource {
         }
     }
 
-    /// A name that this stands for, and nothing that is more exact.
+    /// A resource name that this pattern matches and no more specific pattern does.
     pub(super) fn example(&self) -> String {
         match self.pattern {
             PatternType::Literal if self.name != ANY => self.name.clone(),
@@ -246,7 +242,7 @@ impl Resource {
     }
 }
 
-/// As it is typed.
+/// The command-line syntax.
 impl fmt::Display for Resource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.kind == ResourceType::Cluster && self.name == CLUSTER_NAME {

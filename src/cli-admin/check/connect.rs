@@ -1,4 +1,5 @@
-//! The way to one broker, and to all that the cluster names: clients are sent there, whatever address they began with.
+//! Checks the connection to the bootstrap servers, and then to every advertised address, which is where clients go
+//! next.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +12,9 @@ use tokio::task::JoinSet;
 
 use super::report::{Finding, Report};
 
-/// Brokers that a client comes to from here.
 pub(super) type ReachableBrokers = BTreeMap<BrokerId, Connection>;
 
-/// Takes each step to `address` and tells of it.
+/// Connects to `address` and reports each step.
 pub(super) async fn check_bootstrap(
     address: &Address,
     options: &ClientOptions,
@@ -42,7 +42,7 @@ pub(super) async fn check_bootstrap(
     }
 }
 
-/// Goes to every broker that `cluster` names, to all at once.
+/// Connects to all brokers of `cluster` concurrently.
 pub(super) async fn check_brokers(
     cluster: &ClusterMetadata,
     options: &ClientOptions,
@@ -74,8 +74,8 @@ pub(super) async fn check_brokers(
     Ok(reached)
 }
 
-/// What it means how far one came to a broker: to the cluster of that id, to an obstacle, or nowhere, because its address is
-/// none.
+/// Evaluates a connection attempt. `end` is the cluster id that was reached or the step that failed; `None` if the
+/// address is invalid.
 fn evaluate(
     id: BrokerId,
     broker: &BrokerMetadata,
@@ -97,7 +97,7 @@ fn evaluate(
             true => why.clone(),
             false => format!("{address}: {why}"),
         },
-        // From there on the address is right, and something else is wrong.
+        // The address is reachable, so the problem is not `advertised.listeners`.
         Some(Err(FailedStep { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);
         }

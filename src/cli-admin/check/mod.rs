@@ -1,4 +1,4 @@
-//! `klamm check`: whether a client on this machine can work with a cluster, and if not, which step fails.
+//! `klamm check`: tests whether a client on this machine can use a cluster, and reports the step that fails.
 
 mod connect;
 mod report;
@@ -39,10 +39,6 @@ pub struct Args {
     connection: Connection,
 }
 
-/// Runs the command.
-///
-/// # Errors
-/// Where stdout cannot take what was found, or a property is wrong.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let Target::Cluster(list) = args.connection.target()? else {
         return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));

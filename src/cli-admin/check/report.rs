@@ -1,21 +1,19 @@
-//! What was found, one step after the other: a line for people, or an object for programs.
+//! Prints the result of each step, as text or JSON.
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use serde_json::json;
 
-/// How wide a step's name is, so that what was found stands in a column.
+/// Width of the step column.
 const STEP_COLUMNS: usize = 12;
 
-/// One step and its outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
-    /// `name`, `port`, `tls` …, or what it is about: `broker 2`, `topic orders`.
+    /// `name`, `port`, `tls` …, or a resource: `broker 2`, `topic orders`.
     pub step: String,
     pub is_ok: bool,
-    /// What was found, or what is wrong.
+    /// The result, or the reason for the failure.
     pub found: String,
-    /// What to do about it.
     pub remedy: Option<String>,
 }
 
@@ -29,7 +27,6 @@ impl Finding {
     }
 }
 
-/// Prints findings as they come.
 pub(super) struct Report<'o> {
     output: &'o mut Output,
     is_json: bool,
@@ -41,7 +38,7 @@ impl<'o> Report<'o> {
         Self { output, is_json, has_failed: false }
     }
 
-    /// Prints a finding at once: the next step may take its time.
+    /// Flushes immediately, because the next step may be slow.
     pub(super) fn add(&mut self, finding: &Finding) -> anyhow::Result<()> {
         self.has_failed |= !finding.is_ok;
         let Finding { step, is_ok, found, remedy } = finding;
@@ -57,7 +54,6 @@ impl<'o> Report<'o> {
         Ok(self.output.flush_all()?)
     }
 
-    /// Whether everything works.
     pub(super) fn exit(&self) -> Exit {
         if self.has_failed { Exit::Condition } else { Exit::Done }
     }

@@ -1,4 +1,4 @@
-//! What a client would work with: topics with leaders, a group with a coordinator, and the rights to them.
+//! Checks topics and groups: their leaders, their coordinator, and the client's permissions.
 
 use std::collections::BTreeSet;
 
@@ -15,14 +15,15 @@ use klamm_types::BrokerId;
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
 
-/// The last DescribeGroups that tells the rights to a group that is not there yet.
+/// The last DescribeGroups version that returns authorized operations for a group that does not exist.
 const DESCRIBE_MISSING_GROUP_MAX: i16 = 5;
-/// The first FindCoordinator that asks for several at once.
+/// The first FindCoordinator version with batched keys.
 const BATCHED_FIND_COORDINATOR_FROM: i16 = 4;
-/// What brokers say that tell no rights.
+/// The value of `authorized_operations` if the broker omits them.
 const OPERATIONS_OMITTED: i32 = i32::MIN;
 
-/// Looks at a topic, as `who` has logged in. Somebody who `consumes` has to read it; anybody else may only write.
+/// Checks a topic for the user `who`. If the client `consumes` it needs read permission; otherwise write permission is
+/// enough.
 pub(super) async fn topic(
     home: &Connection,
     name: &str,
@@ -95,7 +96,7 @@ fn evaluate_leaders(
     Finding::ok(step, format!("{} partition(s), each with a leader", topic.partitions.len()))
 }
 
-/// Judges by a broker's bits, one for each operation.
+/// `operations` is the broker's bit set of authorized operations.
 fn evaluate_permissions(name: &str, who: Option<&str>, operations: i32, consumes: bool) -> Finding {
     let (reads, writes) = (has(operations, Operation::Read), has(operations, Operation::Write));
     let found = match (reads, writes) {
@@ -114,7 +115,8 @@ fn evaluate_permissions(name: &str, who: Option<&str>, operations: i32, consumes
     }
 }
 
-/// Looks at a group: its coordinator, and the right to read with it. The first group of a cluster waits for its coordinator.
+/// Checks a group's coordinator and the permission to read. Retries, because a cluster's first group must wait for its
+/// coordinator.
 pub(super) async fn group(
     home: &Connection,
     name: &str,
@@ -139,7 +141,6 @@ pub(super) async fn group(
     report.add(&evaluate_group(name, who, outcome))
 }
 
-/// What is known of a group: its coordinator, whether one comes there, and whether one may read with the group.
 #[derive(Debug, Clone, Copy)]
 struct GroupStatus {
     coordinator: BrokerId,
@@ -201,7 +202,7 @@ fn evaluate_group(name: &str, who: Option<&str>, outcome: Result<GroupStatus, Cl
     }
 }
 
-/// Whether an operation is among those that a broker names by their bits.
+/// Tests a bit of `authorized_operations`.
 fn has(operations: i32, operation: Operation) -> bool {
     operations >> operation.id() & 1 == 1
 }

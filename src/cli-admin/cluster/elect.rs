@@ -1,4 +1,4 @@
-//! `cluster elect-leaders`: preferred leaders lead again, or whoever is left where nobody may.
+//! `cluster elect-leaders`: preferred and unclean leader election.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,8 @@ use klamm_protocol::messages::elect_leaders_response::ElectLeadersResponse;
 use klamm_types::{TopicName, TopicPartition, plural};
 use serde_json::json;
 
-/// How long the controller may take.
 const TIMEOUT_MS: i32 = 30_000;
-/// `ElectLeaders`: the kinds of election.
+/// The election types of ElectLeaders.
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
 
@@ -51,7 +50,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Has leaders elected.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.unclean && args.partitions.is_empty() {
         return Err(usage("'--unclean' can lose records: specify the partitions as 'TOPIC[:PARTITIONS]'"));

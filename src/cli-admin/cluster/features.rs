@@ -11,9 +11,8 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use klamm_types::BrokerId;
 use serde_json::json;
 
-/// How long the controller may take.
 const TIMEOUT_MS: i32 = 30_000;
-/// `UpdateFeatures`: what kind of change.
+/// The upgrade types of UpdateFeatures.
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
@@ -77,17 +76,16 @@ fn parse_level(text: &str) -> Result<(String, i16), String> {
     }
 }
 
-/// One feature.
 #[derive(Debug, Clone, Default)]
 struct Feature {
-    /// What the cluster works at; 0 where it is off.
+    /// The finalized level; 0 if the feature is disabled.
     level: i16,
-    /// What each broker can, by broker.
+    /// The supported range, by broker.
     ranges: BTreeMap<i32, (i16, i16)>,
 }
 
 impl Feature {
-    /// What all can.
+    /// The range that all `brokers` support.
     fn range(&self, brokers: &BTreeSet<i32>) -> Option<(i16, i16)> {
         let is_everywhere = brokers.iter().all(|broker| self.ranges.contains_key(broker));
         let least = self.ranges.values().map(|(least, _)| *least).max()?;
@@ -114,7 +112,7 @@ async fn describe_features(
             let feature = features.entry(supported.name.to_string()).or_default();
             feature.ranges.insert(broker, (supported.min_version, supported.max_version));
         }
-        // Brokers learn of a change one after the other.
+        // Brokers apply a change at different times, so use the newest epoch.
         if response.finalized_features_epoch < newest {
             continue;
         }
@@ -127,7 +125,6 @@ async fn describe_features(
     Ok((features, brokers))
 }
 
-/// Prints the features.
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -170,7 +167,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Changes features, all or none of them.
+/// Updates the features atomically.
 pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     for (index, (name, _)) in args.features.iter().enumerate() {
         if args.features[..index].iter().any(|(other, _)| other == name) {

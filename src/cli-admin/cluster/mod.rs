@@ -1,7 +1,4 @@
-//! `klamm cluster`: the nodes of a cluster and its quorum, its features, and what changes them.
-//!
-//! `nodes.rs` shows brokers and the cluster's id, and unregisters one; `quorum.rs` shows the voters and observers of the metadata log, and
-//! adds and removes voters; `features.rs` shows and changes features; `elect.rs` has leaders elected.
+//! `klamm cluster`: nodes, the controller quorum, features and leader elections.
 
 mod elect;
 mod features;
@@ -39,10 +36,6 @@ enum Action {
     Unregister(nodes::UnregisterArgs),
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster cannot be asked, or refuses.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Nodes(args) => nodes::show(&args, output),

@@ -74,7 +74,6 @@ pub(super) struct UnregisterArgs {
     connection: Connection,
 }
 
-/// Prints the nodes.
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -119,7 +118,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 leaders.to_string(),
             ]);
         }
-        // Nodes of the quorum that are no brokers.
+        // Controllers that are not brokers.
         for node in quorum.iter().flat_map(|quorum| &quorum.nodes) {
             if registered.contains_key(&node.id) {
                 continue;
@@ -142,7 +141,6 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Prints the cluster's id.
 pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -155,7 +153,6 @@ pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit
     })
 }
 
-/// Unregisters a broker.
 pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;

@@ -17,7 +17,7 @@ use klamm_types::{Uuid, print_duration};
 use serde_json::json;
 
 const METADATA_TOPIC: &str = "__cluster_metadata";
-/// How long the quorum may take to agree on another voter.
+/// How long the quorum may take to commit a voter change.
 const TIMEOUT_MS: i32 = 30_000;
 
 /// Show the controller quorum: leader, voters, observers and their lag.
@@ -123,7 +123,6 @@ impl FromStr for Endpoint {
     }
 }
 
-/// One member of the quorum.
 #[derive(Debug, Clone)]
 pub(super) struct Member {
     pub(super) id: i32,
@@ -136,7 +135,7 @@ pub(super) struct Member {
     last_caught_up_ms: Option<i64>,
 }
 
-/// The quorum as its leader sees it.
+/// The quorum as its leader reports it.
 #[derive(Debug, Clone)]
 pub(super) struct Quorum {
     leader_epoch: i32,
@@ -145,7 +144,6 @@ pub(super) struct Quorum {
 }
 
 impl Quorum {
-    /// What a node is in it.
     pub(super) fn role(&self, id: i32) -> Option<&'static str> {
         self.nodes.iter().find(|node| node.id == id).map(|node| node.role)
     }
@@ -159,7 +157,6 @@ impl Quorum {
     }
 }
 
-/// Asks for the quorum.
 pub(super) async fn describe(cluster: &Cluster) -> Result<Quorum, ClientError> {
     let request = DescribeQuorumRequest {
         topics: vec![TopicData {
@@ -218,7 +215,6 @@ fn member(state: &ReplicaState, role: &'static str, addresses: &BTreeMap<i32, St
     }
 }
 
-/// Prints the quorum.
 pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -281,7 +277,6 @@ fn as_json(quorum: &Quorum, member: &Member) -> serde_json::Value {
     })
 }
 
-/// Gives a node a vote.
 pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -318,7 +313,6 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Takes a node's vote away.
 pub(super) fn remove(args: &RemoveArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -343,7 +337,7 @@ pub(super) fn remove(args: &RemoveArgs, output: &mut Output) -> anyhow::Result<E
     })
 }
 
-/// Of a node whose disk was replaced the leader remembers the old directory for a while: the one it fetches with counts.
+/// After a disk replacement the leader briefly lists both directory ids. The one that fetched last is current.
 fn directory_of(quorum: &Quorum, node: i32, given: Option<Uuid>, role: &str) -> Option<Uuid> {
     let is_it = |member: &&Member| member.id == node && (member.role == "observer") == (role == "observer");
     given.or_else(|| quorum.nodes.iter().filter(is_it).max_by_key(|member| member.last_fetch_ms)?.directory)

@@ -1,4 +1,4 @@
-//! Groups that have read all that is committed, and wait for an open transaction to end.
+//! Finds groups that are blocked at the last stable offset by an open transaction.
 
 use std::collections::BTreeMap;
 
@@ -11,11 +11,11 @@ use crate::transactions::requests::{
     ActiveProducer, TransactionDescription, TransactionFilter, describe, list, producers,
 };
 
-/// What has been open for less time is no trouble: transactions of applications come and go.
+/// Shorter transactions are normal and are not reported.
 const MIN_OPEN_MS: i64 = 1_000;
 
-/// Names in `progress` the transactions that groups wait for, and says so in a sentence each. Clusters that cannot say
-/// (before Kafka 3.0), or do not answer now, leave it out.
+/// Sets the blocking transaction in `progress`, and returns a message for each. Failed lookups, and clusters before
+/// Kafka 3.0, yield nothing.
 pub(super) async fn name_transactions(
     cluster: &Cluster,
     progress: &mut [Progress],
@@ -69,7 +69,7 @@ fn partition_of(one: &Progress) -> Option<TopicPartition> {
     Some(TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition))
 }
 
-/// The transaction that began first of those that are open in a partition, and what its coordinator knows of it.
+/// The oldest open transaction in a partition, and its coordinator's description if there is one.
 async fn first_open(
     cluster: &Cluster,
     partition: &TopicPartition,

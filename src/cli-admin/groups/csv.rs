@@ -1,7 +1,8 @@
-//! The CSV of offsets, `[group,]topic,partition,offset`: written by RFC 4180, read also as spreadsheets save it.
+//! The offsets CSV, `[group,]topic,partition,offset`. It is written according to RFC 4180, and also read in the
+//! variants that spreadsheets save.
 //!
-//! A name that a spreadsheet would take for a formula gets an apostrophe in front, and is then always quoted. So an
-//! apostrophe at the start of an unquoted cell is part of the name, as in the files of versions that quoted nothing.
+//! A name that a spreadsheet would interpret as a formula is prefixed with an apostrophe and always quoted. A leading
+//! apostrophe in an unquoted cell is therefore part of the name, as in files from versions that did not quote.
 //!
 //! ```text
 //! billing      billing            =1+1     "'=1+1"
@@ -16,12 +17,11 @@ use klamm_cli_base::output::Output;
 use klamm_observe::acts;
 use klamm_types::TopicName;
 
-/// What a formula begins with.
+/// Characters that start a spreadsheet formula.
 const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
-/// Kafka's separator, and those that spreadsheets save with.
+/// Kafka's separator, and those that spreadsheets use.
 pub(super) const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
-/// One row of the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
     pub(super) group: Option<String>,
@@ -31,18 +31,18 @@ pub(super) struct Row {
 }
 
 impl Row {
-    /// The row as it is written, without its line end.
+    /// The row without its line ending.
     pub(super) fn text(&self) -> String {
         let group = self.group.as_deref().map(|group| format!("{},", cell(group))).unwrap_or_default();
         format!("{group}{},{},{}", cell(&self.topic), self.partition, self.offset)
     }
 
-    /// Prints it. Control characters in a name are escaped on a terminal only: a file must have the exact name.
+    /// Control characters are escaped only on a terminal, because a file must have the exact name.
     pub(super) fn print(&self, output: &mut Output) -> io::Result<()> {
         if output.is_terminal() { output.line(self.text()) } else { writeln!(output, "{}", self.text()) }
     }
 
-    /// Reads a line in which nothing is quoted: the group is all that stands before the last three cells.
+    /// Parses a line without quoting: the group is everything before the last three cells.
     pub(super) fn unquoted(line: &str) -> Option<Self> {
         let mut cells = line.rsplitn(4, ',');
         let (offset, partition) = (cells.next()?.parse().ok()?, cells.next()?.parse().ok()?);
@@ -50,13 +50,13 @@ impl Row {
         Some(Self { group: cells.next().map(str::to_owned), topic, partition, offset })
     }
 
-    /// Reads the row that `text` begins with, by the first of `separators` that fits, and returns the text behind it.
-    /// `None` for a row that has no offset to give: empty cells, or the headings.
+    /// Parses the first row of `text` with the first of `separators` that works, and returns the remaining text. The
+    /// row is `None` if it is empty or the header.
     pub(super) fn read<'t>(text: &'t str, separators: &[char]) -> Result<(Option<Self>, &'t str), String> {
         let mut errors = Vec::new();
         for &separator in separators {
             let (mut cells, rest) = split(text, separator);
-            // A spreadsheet that took whole lines for one column quotes them.
+            // A spreadsheet that imported whole lines as one column quotes them.
             if let [Cell { text: line, is_quoted: true }] = cells.as_slice()
                 && !line.contains('\n')
             {
@@ -67,7 +67,7 @@ impl Row {
                 Err(error) => errors.push(error),
             }
         }
-        // The separator that got furthest is the file's own.
+        // Report the error of the separator that got furthest.
         Err(errors.into_iter().rev().max_by_key(RowError::progress).unwrap_or(RowError::Columns).message())
     }
 
@@ -81,7 +81,7 @@ impl Row {
         if partition.eq_ignore_ascii_case("partition") && offset.eq_ignore_ascii_case("offset") {
             return Ok(None);
         }
-        // No topic has an apostrophe of its own, so it is ours also where a spreadsheet has dropped the quotes.
+        // Topic names cannot contain an apostrophe, so it is an escape even if a spreadsheet dropped the quotes.
         let topic =
             TopicName::new(unescaped(&topic.text)).map_err(|error| RowError::Topic(error.to_string()))?;
         let group = group.map(|cell| if cell.is_quoted { unescaped(&cell.text) } else { &cell.text });
@@ -95,22 +95,22 @@ impl Row {
     }
 }
 
-/// The separator that a spreadsheet's `sep=;` line names.
+/// Parses a spreadsheet's `sep=;` line.
 pub(super) fn named_separator(line: &str) -> Option<char> {
     let line = line.trim_matches('"');
     let (key, value) = line.split_once('=')?;
     let mut characters = value.chars();
-    // When such a file is saved again, the line is padded with empty cells.
+    // Saving such a file again pads the line with empty cells.
     let separator = characters.next().filter(|&first| characters.all(|other| other == first))?;
     (key.eq_ignore_ascii_case("sep") && separator.is_ascii() && separator != '"').then_some(separator)
 }
 
-/// A name without the apostrophe that keeps it from being a formula.
+/// Removes the apostrophe that escapes a formula.
 pub(super) fn unescaped(name: &str) -> &str {
     name.strip_prefix('\'').filter(|rest| needs_apostrophe(rest)).unwrap_or(name)
 }
 
-/// Names that look escaped already are escaped too, so that the first apostrophe can always be taken away again.
+/// Names that already look escaped are escaped again, so that unescaping is unambiguous.
 fn needs_apostrophe(name: &str) -> bool {
     name.trim_start_matches(['\'', ' ']).starts_with(FORMULA_STARTS)
 }
@@ -119,10 +119,10 @@ fn cell(name: &str) -> Cow<'_, str> {
     let apostrophe = if needs_apostrophe(name) { "'" } else { "" };
     let needs_quotes = !apostrophe.is_empty()
         || name.contains(|character| matches!(character, ',' | '"') || acts(character))
-        // Readers trim blanks, drop a byte-order mark, and take a brace for the start of JSON.
+        // Readers trim whitespace, drop a byte-order mark, and treat a brace as the start of JSON.
         || name.trim() != name
         || name.starts_with(['\u{feff}', '{'])
-        // Where `;` is the separator, a cell begins behind it.
+        // If `;` is the separator, a new cell starts after it.
         || name.split(';').skip(1).any(needs_apostrophe);
     if needs_quotes { format!("\"{apostrophe}{}\"", name.replace('"', "\"\"")).into() } else { name.into() }
 }
@@ -132,7 +132,7 @@ struct Cell {
     is_quoted: bool,
 }
 
-/// The cells of the row that `text` begins with, without empty ones at its end, and the text behind the row.
+/// Splits the first row of `text` into cells, without trailing empty ones, and returns the remaining text.
 fn split(mut text: &str, separator: char) -> (Vec<Cell>, &str) {
     let mut cells = Vec::new();
     loop {
@@ -153,7 +153,7 @@ fn split(mut text: &str, separator: char) -> (Vec<Cell>, &str) {
     }
 }
 
-/// The quoted cell that `text` begins with. Quotes that do not enclose a whole cell are ordinary characters.
+/// Parses a quoted cell at the start of `text`. Quotes that do not enclose a whole cell are literal.
 fn quoted(text: &str, separator: char) -> Option<(Cell, &str)> {
     let is_blank = |character| matches!(character, ' ' | '\t' | '\r') && character != separator;
     let mut rest = text.trim_start_matches(is_blank).strip_prefix('"')?;
@@ -171,7 +171,7 @@ fn quoted(text: &str, separator: char) -> Option<(Cell, &str)> {
     }
 }
 
-/// `1,200` is not guessed at: it is 1200 in one language and 1.2 in another.
+/// `1,200` is rejected: it is 1200 in some locales and 1.2 in others.
 fn number(text: &str) -> Result<i64, RowError> {
     let is_of_format = |character: char| character.is_whitespace() || ",.'’Ee+".contains(character);
     let is_formatted = text.starts_with(|first: char| first.is_ascii_digit())
@@ -185,7 +185,6 @@ fn number(text: &str) -> Result<i64, RowError> {
     })
 }
 
-/// Why some cells are not a row.
 enum RowError {
     Columns,
     Topic(String),

@@ -1,4 +1,4 @@
-//! `groups delete` and `groups delete-offsets`: what is forgotten is shown first.
+//! `groups delete` and `groups delete-offsets`. Without `--execute` they only show what would be deleted.
 
 use std::collections::BTreeMap;
 
@@ -71,7 +71,6 @@ pub(super) struct DeleteOffsetsArgs {
     connection: Connection,
 }
 
-/// Deletes groups.
 pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
         return block_on(0, async {
@@ -131,7 +130,6 @@ fn is_in_use(view: &GroupView, output: &mut Output) -> bool {
     view.is_active()
 }
 
-/// Deletes offsets.
 pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
         return block_on(0, async {
@@ -194,7 +192,7 @@ fn row(group: &str, partition: &TopicPartition, offset: i64, deleted: bool) -> s
     })
 }
 
-/// What is committed for the partitions that are named. The topics themselves may be gone.
+/// The committed offsets of the selected partitions, whose topics may no longer exist.
 async fn selected(
     args: &DeleteOffsetsArgs,
     source: &Source,

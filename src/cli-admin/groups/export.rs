@@ -1,4 +1,4 @@
-//! `groups export`: committed offsets as a file that `groups reset --from-file`, and Kafka's own tool, read back.
+//! `groups export`: prints committed offsets in formats that `groups reset --from-file` and Kafka's tool can read.
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
@@ -55,7 +55,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
                     continue;
                 }
                 if args.csv {
-                    // Kafka's tool expects the group's name where it is given several, and only there.
+                    // Kafka's tool expects the group column only if it is given several groups.
                     let group = (views.len() > 1).then(|| view.group.clone());
                     Row { group, topic: topic.to_owned(), partition: number, offset: committed.offset }
                         .print(output)?;

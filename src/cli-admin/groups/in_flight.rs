@@ -1,4 +1,4 @@
-//! What a share group has begun and not finished: which records are locked, by whom, and how often they were tried.
+//! Prints a share group's in-flight records: their state, the member that acquired them, and their delivery counts.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use klamm_protocol::in_flight::{InFlight, Unfinished};
 use klamm_types::print_duration;
 use serde_json::{Value, json};
 
-/// One object a partition.
+/// One object per partition.
 pub(super) fn to_json(all: &[InFlight]) -> Value {
     let records = |one: &Unfinished| {
         json!({
@@ -32,7 +32,7 @@ pub(super) fn to_json(all: &[InFlight]) -> Value {
     all.iter().map(partition).collect()
 }
 
-/// A table of the records, and a line for each partition that has delayed ones.
+/// Prints a table of the records, and a line for each partition with delayed records.
 pub(super) fn print(view: &GroupView, all: &[InFlight], output: &mut Output) -> std::io::Result<()> {
     let mut table = Table::new([
         "GROUP",
@@ -75,7 +75,7 @@ pub(super) fn print(view: &GroupView, all: &[InFlight], output: &mut Output) -> 
     Ok(())
 }
 
-/// Kafka's word.
+/// Kafka's name for the record state.
 fn state(records: &Unfinished) -> &'static str {
     match records.state {
         0 => "available",

@@ -1,4 +1,4 @@
-//! `groups lag`: how far groups are behind, once or again and again, and whether that is too far.
+//! `groups lag`: prints the lag of groups, once or repeatedly, and checks it against `--fail-above`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -67,14 +67,14 @@ pub(super) struct LagArgs {
     connection: Connection,
 }
 
-/// How far behind is too far.
+/// A value of `--fail-above`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Limit {
     Records(i64),
     Time(Duration),
 }
 
-/// A number alone is one of records: a time has a unit.
+/// A plain number is a record count; a time needs a unit.
 fn parse_limit(text: &str) -> Result<Limit, String> {
     let has_unit = text.ends_with(char::is_alphabetic);
     let records = text.parse().ok().map(Limit::Records);
@@ -103,7 +103,7 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
             exit = match report_lag(args, &source, clock.now_ms(), output).await {
                 Ok(exit) => exit,
                 Err(error) if StdoutClosed::is_in(&error) => return Err(error),
-                // A broker that restarts is no reason to stop watching.
+                // Keep watching while a broker restarts.
                 Err(error) => {
                     output.error(format_args!("{error:#}"));
                     Exit::Failed
@@ -136,12 +136,12 @@ async fn report_lag(
     let by_group = all.chunk_by(|a, b| a.group == b.group).map(|rows| (rows[0].group.as_str(), rows));
     let by_group: BTreeMap<&str, &[Progress]> = by_group.collect();
     if args.groups.is_empty() && !args.topic.is_empty() {
-        // Of all groups those are meant that have something to do with these topics.
+        // With --topic and no group names, show only the groups that use these topics.
         totals.retain(|group, _| by_group.contains_key(group));
     }
     print(args, &all, &totals, now_ms, output)?;
     let is_above = check_limits(args, &by_group, &totals, failed, output);
-    // What could not be asked may be anything: that is a failure before it is a condition.
+    // An incomplete result takes precedence over the lag check.
     Ok(if failed {
         Exit::Failed
     } else if is_above {
@@ -151,18 +151,18 @@ async fn report_lag(
     })
 }
 
-/// How far each group is behind in all its partitions.
+/// Each group's lag over all its partitions.
 type Totals<'a> = BTreeMap<&'a str, Total>;
 
 #[derive(Debug, Default)]
 struct Total {
-    /// The sum, where anything of it is known.
+    /// The sum of the known lags.
     records: Option<i64>,
-    /// There may be more than that.
+    /// Some lookups failed, so the sum is a lower bound.
     is_partial: bool,
-    /// The longest that is known.
+    /// The largest known time lag.
     longest: Option<Duration>,
-    /// Why it is unknown for some records how long they have waited.
+    /// Why the time lag of some partition is unknown.
     unknown_reason: Option<String>,
 }
 
@@ -182,17 +182,17 @@ impl Total {
         }
     }
 
-    /// How many records there are to read, where that is known of all.
+    /// The lag in records, if it is known for all partitions.
     fn lag(&self) -> Option<i64> {
         self.records.filter(|_| !self.is_partial)
     }
 
-    /// How long the oldest record has waited, where that is known of all.
+    /// The time lag, if it is known for all partitions.
     fn age(&self) -> Option<Duration> {
         self.longest.filter(|_| self.unknown_reason.is_none())
     }
 
-    /// Why a group of this name is too far behind, or may be.
+    /// The message if the group exceeds `limit`, or may exceed it.
     fn exceeds(&self, group: &str, limit: Limit) -> Option<String> {
         match (limit, self.records, self.longest, &self.unknown_reason) {
             (Limit::Records(most), Some(records), ..) if records > most => {
@@ -210,8 +210,8 @@ impl Total {
     }
 }
 
-/// Says which groups are too far behind, and of which nobody knows; true where that is too far for `--fail-above`. Where
-/// something failed, what is not known has been said.
+/// Reports groups whose lag is too large or unknown, and returns whether `--fail-above` is violated. If `has_failed`,
+/// the causes of unknown lags were already reported.
 fn check_limits(
     args: &LagArgs,
     by_group: &BTreeMap<&str, &[Progress]>,
@@ -287,7 +287,7 @@ fn print(
         return Ok(());
     }
     if args.watch.is_some() && output.is_terminal() {
-        // The cursor home, and everything behind it gone.
+        // Move the cursor home and clear the screen.
         std::io::Write::write_all(output, b"\x1b[H\x1b[2J")?;
     }
     if args.total {
@@ -300,12 +300,10 @@ fn print(
     Ok(output.table(&progress_table(all, true))?)
 }
 
-/// A number that is known, or a dash.
 fn number(number: Option<i64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
-/// A time that is known, or a dash.
 fn time(time: Option<Duration>) -> String {
     match time {
         Some(Duration::ZERO) => "0s".to_owned(),
@@ -314,10 +312,10 @@ fn time(time: Option<Duration>) -> String {
     }
 }
 
-/// Groups' progress as a table; where ages were looked up, with them and a total of each group.
+/// With `has_ages`, adds the time lag and a total for each group.
 pub(super) fn progress_table(all: &[Progress], has_ages: bool) -> Table {
     let headings = ["GROUP", "TOPIC", ">PARTITION", ">CURRENT", ">END", ">LAG", "MEMBER", "CLIENT", "HOST"];
-    // Behind all others: who counts columns finds them where they were.
+    // Last, so that scripts that count columns keep working.
     let mut table = Table::new(headings.into_iter().chain(has_ages.then_some(">BEHIND")));
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let mut total = Total::default();

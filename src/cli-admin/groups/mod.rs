@@ -1,4 +1,4 @@
-//! `klamm groups`: consumer groups and share groups, who is in them, how far they are, and moving or forgetting their offsets.
+//! `klamm groups`: consumer and share groups, their members and lag, and resetting or deleting their offsets.
 
 mod blocked;
 mod csv;

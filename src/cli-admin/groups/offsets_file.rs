@@ -1,4 +1,4 @@
-//! The file of `groups reset --from-file`: JSON lines, or CSV.
+//! Parses the file of `groups reset --from-file`: JSON lines or CSV.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::csv::{Row, SEPARATORS, named_separator, unescaped};
 
-/// A line of `groups export`, or of `groups lag --json`.
+/// A line of `groups export` or `groups lag --json`.
 #[derive(Debug, Deserialize)]
 struct Line {
     group: Option<String>,
@@ -29,24 +29,22 @@ impl From<Row> for Line {
     }
 }
 
-/// The lines that say something, with their numbers.
+/// The data lines with their line numbers.
 type Lines = Vec<(usize, Line)>;
 
-/// Offsets of a group, as a file has them.
 #[derive(Debug, Default)]
 pub struct FileOffsets {
     pub offsets: BTreeMap<TopicPartition, Committed>,
-    /// Whose they are in the file, where that is another group.
+    /// The group named in the file, if it is a different one.
     pub of: Option<String>,
-    /// A group whose lines were passed over, and whose name differs from the wanted one only by quotes or blanks.
+    /// A skipped group whose name differs from the requested one only by quotes or whitespace.
     pub similar: Option<String>,
 }
 
-/// Reads what `groups export` wrote, or Kafka's CSV: `topic,partition,offset`, `group,topic,partition,offset`. Where the
-/// file has one group, `group` stands in its place; where it has several, the lines of others are passed over.
+/// Parses the output of `groups export`, or Kafka's CSV: `topic,partition,offset` or `group,topic,partition,offset`. A
+/// file with one group is applied to `group` whatever its name; with several, the other groups' lines are skipped.
 ///
-/// # Errors
-/// What is wrong with it, and in which line; or which groups it has, where `group` is none of several.
+/// The error names the invalid line, or lists the file's groups if `group` is not among them.
 pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     let lines = parse_lines(text, group)?;
     let groups: BTreeSet<&str> = lines.iter().filter_map(|(_, line)| line.group.as_deref()).collect();
@@ -62,7 +60,7 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     for (number, line) in lines {
         let at = |why: String| format!("line {number}: {why}");
         let Line { group: of, topic, partition, offset, leader_epoch, metadata } = line;
-        // What was never committed has nothing to go back to.
+        // No offset was committed, so there is nothing to restore.
         let Some(offset) = offset else { continue };
         if !is_one && of.is_some_and(|of| of != group) {
             continue;
@@ -84,9 +82,9 @@ pub fn parse_file(text: &str, group: &str) -> Result<FileOffsets, String> {
     Ok(FileOffsets { offsets, of, similar })
 }
 
-/// Earlier versions wrote names without quoting them, so `"a",t,0,5` may be of the group `a` or of `"a"`. Where a file
-/// can be read in both ways, the reading that has `group` is taken; where both have it, the one that export writes
-/// exactly like this.
+/// Earlier versions did not quote names, so `"a",t,0,5` may belong to group `a` or `"a"`. If both interpretations are
+/// valid, the one that contains `group` is used. If both contain it, the one that `export` would write exactly like
+/// this is used.
 fn parse_lines(text: &str, group: &str) -> Result<Lines, String> {
     let has_group = |lines: &Lines| lines.iter().any(|(_, line)| line.group.as_deref() == Some(group));
     let unquoted = unquoted_lines(text, group);
@@ -108,7 +106,7 @@ fn parse_lines(text: &str, group: &str) -> Result<Lines, String> {
     Ok(lines)
 }
 
-/// JSON and RFC 4180; and whether every line is exactly as `groups export --csv` writes it.
+/// Parses JSON and RFC 4180. Also returns whether every line is exactly as `groups export --csv` writes it.
 fn standard_lines(mut text: &str) -> Result<(Lines, bool), String> {
     let (mut lines, mut number, mut is_exact) = (Vec::new(), 1, true);
     let mut separators = SEPARATORS.to_vec();
@@ -140,7 +138,7 @@ fn standard_lines(mut text: &str) -> Result<(Lines, bool), String> {
     Ok((lines, is_exact))
 }
 
-/// The file as earlier versions wrote it, if it can be one: nothing is quoted, and control characters are escaped.
+/// Parses the format of earlier versions, without quoting and with escaped control characters.
 fn unquoted_lines(text: &str, group: &str) -> Option<Lines> {
     let escaped = printable(group);
     let read = |(index, line): (usize, &str)| {

@@ -1,24 +1,23 @@
-//! Where a group's offsets are to be moved: what was asked for, partition by partition, within what is there.
+//! The targets of `groups reset`, and the resulting change for each partition.
 
 use klamm_types::{TopicPartition, parse_time};
 use serde::Serialize;
 
-/// Where offsets are moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
     Earliest,
     Latest,
-    /// Where they are; the end, where nothing is committed.
+    /// The committed offset, or the log end offset if there is none.
     Current,
     Offset(i64),
-    /// The first record at or after this time; the end, where there is none.
+    /// The first record at or after this time, or the log end offset if there is none.
     TimeMs(i64),
-    /// So many records on, or back.
+    /// Relative to the committed offset.
     Shift(i64),
 }
 
 impl Target {
-    /// Reads `earliest`, `latest`, `current`, `N`, `@TIME`.
+    /// Parses `earliest`, `latest`, `current`, `N` or `@TIME`.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         match text {
             "earliest" | "beginning" => return Ok(Self::Earliest),
@@ -37,25 +36,24 @@ impl Target {
     }
 }
 
-/// What becomes of one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Change {
     pub(super) group: String,
     pub(super) topic: String,
     pub(super) partition: i32,
     pub(super) current: Option<i64>,
-    /// What is committed instead.
+    /// The new offset.
     pub(super) offset: i64,
     pub(super) metadata: String,
     pub(super) start: i64,
     pub(super) end: i64,
-    /// Whether what was asked for lies outside of what is there.
+    /// Whether the requested offset was out of range.
     #[serde(skip)]
     pub(super) is_clamped: bool,
 }
 
 impl Change {
-    /// A change to `wanted`, or to what is there that is nearest.
+    /// Clamps `wanted` to the log's range.
     pub(super) fn new(
         group: &str,
         partition: &TopicPartition,

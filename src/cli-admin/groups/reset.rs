@@ -1,4 +1,4 @@
-//! `groups reset`: moves a group's committed offsets, or shows what that would change.
+//! `groups reset`: changes a group's committed offsets, or shows what would change.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -74,7 +74,7 @@ pub(super) struct ResetArgs {
     connection: Connection,
 }
 
-/// Where to. What is hidden are the names of kafka-consumer-groups.
+/// The new position. The hidden flags are those of kafka-consumer-groups.
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
 struct ResetOptions {
@@ -109,7 +109,6 @@ struct ResetOptions {
     by_duration: Option<String>,
 }
 
-/// What was asked for.
 enum ResetSpec {
     Target(Target),
     File(FileOffsets),
@@ -148,7 +147,7 @@ impl ResetOptions {
     }
 }
 
-/// ISO 8601 as Kafka's tool takes it (`PT15M`), or ours (`15m`).
+/// Parses ISO 8601 as Kafka's tool does (`PT15M`), or a duration with a unit (`15m`).
 fn duration_ms(text: &str) -> Result<i64, String> {
     if text.starts_with(['P', 'p']) {
         let span: jiff::Span = text.parse().map_err(|error: jiff::Error| error.to_string())?;
@@ -201,7 +200,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
     })
 }
 
-/// The group, if it exists; an error where it cannot be reset.
+/// Describes the group if it exists. Fails if it cannot be reset.
 async fn idle_group(
     args: &ResetArgs,
     source: &Source,
@@ -217,7 +216,7 @@ async fn idle_group(
     Ok(view)
 }
 
-/// What would change. What cannot be is said, and the second value is true.
+/// Computes the changes. Reports partitions that cannot be reset; the flag is true if there were any.
 async fn plan(
     args: &ResetArgs,
     spec: &ResetSpec,
@@ -334,7 +333,7 @@ fn target_offset(
     Ok(Committed { offset, ..Default::default() })
 }
 
-/// Commits; what was refused is said.
+/// Commits the offsets and reports rejected ones. Returns the applied changes, and whether any was rejected.
 async fn commit(
     group: &Group,
     is_share: bool,
@@ -345,8 +344,8 @@ async fn commit(
     for change in &changes {
         let partition = TopicPartition::new(TopicName::new(&change.topic)?, change.partition);
         let metadata = change.metadata.clone();
-        // An epoch of another cluster's log, or of a topic that was deleted and made again, would have a member believe that
-        // records were taken back, or wait for a leader that does not come.
+        // No leader epoch: one from another cluster or from a recreated topic would make a consumer detect a false
+        // truncation, or wait forever for a newer leader.
         offsets.insert(partition, Committed { offset: change.offset, leader_epoch: -1, metadata });
     }
     let outcomes = if is_share {

@@ -10,9 +10,8 @@ use super::in_flight;
 use super::lag::progress_table;
 use super::source::Source;
 
-/// Kafka's types of groups, and what it calls offsets that nobody's member committed.
+/// Kafka's group types, and `simple` for offsets committed without group membership.
 const TYPES: [&str; 5] = ["classic", "consumer", "share", "streams", "simple"];
-/// Kafka's states of groups.
 const STATES: [&str; 8] = [
     "Assigning",
     "CompletingRebalance",
@@ -90,7 +89,7 @@ pub(super) struct MembersArgs {
     connection: Connection,
 }
 
-/// Which groups a command is about.
+/// The groups that a command applies to.
 #[derive(Debug, clap::Args)]
 pub(super) struct GroupSelection {
     /// Group ids
@@ -103,7 +102,7 @@ pub(super) struct GroupSelection {
 }
 
 impl GroupSelection {
-    /// What is named; nothing for all.
+    /// The given group ids; empty for `--all`.
     pub(super) fn named(&self) -> anyhow::Result<&[String]> {
         match self.all || !self.groups.is_empty() {
             true => Ok(&self.groups),
@@ -112,7 +111,7 @@ impl GroupSelection {
     }
 }
 
-/// As people write it: `preparing-rebalance`, `PreparingRebalance`, `preparing_rebalance`.
+/// Accepts `preparing-rebalance`, `PreparingRebalance` and `preparing_rebalance`.
 fn parse_state(text: &str) -> Result<&'static str, String> {
     let plain = text.replace(['-', '_'], "");
     let known = STATES.into_iter().find(|state| state.eq_ignore_ascii_case(&plain));
@@ -124,7 +123,6 @@ fn parse_type(text: &str) -> Result<&'static str, String> {
     known.ok_or_else(|| format!("one of {} is expected", TYPES.join(", ")))
 }
 
-/// Prints one line a group.
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let source = Source::open(&args.connection, output).await?;
@@ -153,7 +151,7 @@ impl ListArgs {
     }
 }
 
-/// The groups that are meant and are there; what is missing or cannot be asked is said.
+/// Describes the selected groups. Reports missing groups and failed requests; the flag is true if there were any.
 pub(super) async fn views(
     source: &Source,
     named: &[String],
@@ -165,7 +163,7 @@ pub(super) async fn views(
     for (name, described) in names.iter().zip(described) {
         match described {
             Ok(Some(view)) => views.push(view),
-            // One that was listed may have gone meanwhile.
+            // A listed group may have been deleted since.
             Ok(None) if named.is_empty() => {}
             Ok(None) => {
                 failed = true;
@@ -180,7 +178,6 @@ pub(super) async fn views(
     Ok((views, failed))
 }
 
-/// Prints everything there is to know.
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let named = args.which.named()?;
     block_on(0, async {
@@ -233,7 +230,6 @@ fn headline(view: &GroupView) -> String {
     }
 }
 
-/// Prints one line a member.
 pub(super) fn members(args: &MembersArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let named = args.which.named()?;
     block_on(0, async {

@@ -1,4 +1,4 @@
-//! Where groups are read from: a cluster or a directory. Both answer the same questions.
+//! Reads groups and offsets from either a cluster or a log directory, through one interface.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,24 +18,23 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
 use klamm_types::{TopicName, TopicPartition};
 
-/// For so long a new leader may show less than is committed: its followers' next fetches tell it.
+/// A new leader's high watermark may be below a committed offset until its followers have fetched once.
 const HIGH_WATERMARK_DELAY: Duration = Duration::from_millis(500);
 
-/// What groups are read from.
 pub(super) enum Source {
     Cluster(Cluster),
     Directory(Box<StoredGroups>),
 }
 
-/// Where logs begin and end. What is gone is not in it.
+/// Start and end offsets. Deleted partitions are absent.
 pub(super) type Bounds = BTreeMap<TopicPartition, (i64, i64)>;
 
-/// Where a group stands.
 #[derive(Default)]
 struct GroupOffsets {
-    /// Of a share group, its start offsets.
+    /// For a share group, the start offsets.
     committed: CommittedOffsets,
-    /// Of a share group, all its partitions with their lag: records behind the start offset may be finished.
+    /// For a share group, the lag of each partition. It cannot be derived, because records after the start offset may
+    /// be finished.
     lags: BTreeMap<TopicPartition, Option<i64>>,
 }
 
@@ -63,7 +62,7 @@ impl Source {
         }
     }
 
-    /// All groups; true where some broker could not be asked, which has been said.
+    /// All groups. Reports brokers that could not be queried; the flag is true if there were any.
     pub(super) async fn list(&self, output: &mut Output) -> (Vec<GroupListing>, bool) {
         match self {
             Self::Cluster(cluster) => {
@@ -75,7 +74,7 @@ impl Source {
         }
     }
 
-    /// The groups that are meant: those named, or all that consumers' commands are for.
+    /// The `named` groups, or else all consumer and share groups.
     pub(super) async fn names(&self, named: &[String], output: &mut Output) -> (Vec<String>, bool) {
         if !named.is_empty() {
             let mut seen = BTreeSet::new();
@@ -86,7 +85,7 @@ impl Source {
         let ours = listed
             .into_iter()
             .filter(|group| matches!(group.kind.as_str(), "classic" | "consumer" | "share"));
-        // Connect's workers and their like form groups too; they commit nothing there.
+        // Kafka Connect workers and similar clients also form groups, but commit no offsets in them.
         let ours = ours.filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer" | "share"));
         (ours.map(|group| group.group).collect(), failed)
     }
@@ -98,7 +97,7 @@ impl Source {
         }
     }
 
-    /// Several groups, in the order of their names here.
+    /// The results are in the order of `names`.
     pub(super) async fn describe_all(&self, names: &[String]) -> Vec<anyhow::Result<Option<GroupView>>> {
         match self {
             Self::Cluster(cluster) => {
@@ -112,7 +111,7 @@ impl Source {
         }
     }
 
-    /// What a group has committed, or where a share group starts. Partitions whose offset cannot be read are said and left out.
+    /// A group's committed offsets, or a share group's start offsets. Unreadable partitions are reported and omitted.
     pub(super) async fn committed(
         &self,
         group: &GroupView,
@@ -154,7 +153,7 @@ impl Source {
         }
     }
 
-    /// What a share group has begun and not finished, in the order of partitions.
+    /// A share group's in-flight records, sorted by partition.
     pub(super) async fn in_flight(&self, group: &GroupView) -> Result<Vec<InFlight>, ClientError> {
         let mut all = match self {
             _ if !group.is_share() => Vec::new(),
@@ -167,7 +166,7 @@ impl Source {
         Ok(all)
     }
 
-    /// Where `partitions` begin and end; those that are gone are left out, others that fail are said.
+    /// Omits deleted partitions and reports other failures.
     pub(super) async fn bounds(
         &self,
         partitions: &[TopicPartition],
@@ -175,7 +174,7 @@ impl Source {
     ) -> anyhow::Result<(Bounds, bool)> {
         let mut existing = self.existing(partitions).await?;
         let starts = self.offsets(&existing, EARLIEST).await;
-        // One that was waited for in vain is not waited for again.
+        // Do not wait a second time for a partition that failed.
         existing.retain(|partition| starts.get(partition).is_some_and(Result::is_ok));
         let mut ends = self.offsets(&existing, LATEST).await;
         let (mut bounds, mut failed) = (Bounds::new(), false);
@@ -194,7 +193,7 @@ impl Source {
         Ok((bounds, failed))
     }
 
-    /// Those of `partitions` that exist: the others would be asked for in vain, again and again.
+    /// Filters out deleted partitions, whose lookups would be retried until the timeout.
     async fn existing(&self, partitions: &[TopicPartition]) -> anyhow::Result<Vec<TopicPartition>> {
         let names: BTreeSet<&str> = partitions.iter().map(|partition| partition.topic.as_str()).collect();
         let counts = self.partitions_of(&names.into_iter().collect::<Vec<_>>()).await?;
@@ -204,7 +203,7 @@ impl Source {
         Ok(partitions.iter().filter(exists).cloned().collect())
     }
 
-    /// The partitions of those of `topics` that exist.
+    /// The partitions of each existing topic.
     pub(super) async fn partitions_of(&self, topics: &[&str]) -> anyhow::Result<BTreeMap<String, Vec<i32>>> {
         if topics.is_empty() {
             return Ok(BTreeMap::new());
@@ -225,7 +224,7 @@ impl Source {
         }
     }
 
-    /// The offset at a point of each partition; the log's end where no record is that young.
+    /// Looks up the ListOffsets timestamp `point` in each partition; -1 if no record is that recent.
     pub(super) async fn offsets(
         &self,
         partitions: &[TopicPartition],
@@ -252,8 +251,8 @@ impl Source {
         found.into_iter().map(offset).collect()
     }
 
-    /// Where partitions end in which more is committed than they show: what they show may lag behind for a moment, after a
-    /// leader has changed, and in a directory until it is written down.
+    /// Rereads the end offsets of partitions whose committed offset is beyond the high watermark. That can lag briefly
+    /// after a leader change, or in a directory until the next checkpoint.
     async fn last_ends(&self, partitions: &BTreeSet<TopicPartition>) -> BTreeMap<TopicPartition, i64> {
         let partitions: Vec<TopicPartition> = partitions.iter().cloned().collect();
         match self {
@@ -273,7 +272,7 @@ impl Source {
         }
     }
 
-    /// How far these groups are, each in every partition that it has committed or that is somebody's.
+    /// Each group's progress in every partition that has a committed offset or is assigned to a member.
     pub(super) async fn progress(
         &self,
         groups: &[GroupView],
@@ -318,7 +317,7 @@ impl Source {
         Ok((progress.collect(), failed || some_failed))
     }
 
-    /// Looks up how long groups have let their first unread records wait.
+    /// Adds the time lag.
     pub(super) async fn add_ages(&self, progress: &mut [Progress], now_ms: i64) {
         let positions: Vec<Option<Position>> = progress.iter().map(position_of).collect();
         let known: Vec<Position> = positions.iter().flatten().cloned().collect();
@@ -337,7 +336,7 @@ impl Source {
     }
 }
 
-/// What of a group's commits could be read; the others are said.
+/// Returns the readable offsets and reports the others.
 fn readable(
     name: &str,
     found: CommittedOffsets,
@@ -359,7 +358,7 @@ fn readable(
     (committed, failed)
 }
 
-/// The partitions that a group has committed or that are somebody's in it.
+/// The partitions that have a committed offset or are assigned to a member.
 fn partitions_of(
     group: &GroupView,
     committed: &BTreeMap<TopicPartition, Committed>,
@@ -375,7 +374,7 @@ fn partitions_of(
 fn position_of(one: &Progress) -> Option<Position> {
     Some(Position {
         partition: TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition),
-        // A share group's start offset may lag behind its last acknowledgement.
+        // A share group's start offset may trail its last acknowledgment.
         committed: if one.lag == Some(0) { one.end } else { one.current },
         start: one.start?,
         end: one.end?,

@@ -1,5 +1,4 @@
-//! `klamm log-dirs`: what brokers keep in which directory, how much it is, and how much room is left; and
-//! `log-dirs move`.
+//! `klamm log-dirs`: the replicas, sizes and free space of the brokers' log directories.
 
 mod relocate;
 
@@ -56,10 +55,6 @@ enum Action {
     Move(relocate::Args),
 }
 
-/// Prints the directories, or moves partitions between them.
-///
-/// # Errors
-/// Where the cluster or the directory cannot be asked.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(Action::Move(args)) = &args.action {
         return relocate::run(args, output);
@@ -128,7 +123,7 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     Ok(if failed { Exit::Failed } else { exit })
 }
 
-/// Prints them; a directory that cannot be used fails the command.
+/// An offline directory fails the command.
 fn print(args: &Args, dirs: &[LogDir], output: &mut Output) -> anyhow::Result<Exit> {
     if args.json {
         for dir in dirs {

@@ -1,4 +1,4 @@
-//! `log-dirs move`: partitions from one log directory of a broker to another, while they are used.
+//! `log-dirs move`: moves replicas between a broker's log directories while they are online.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,6 @@ use klamm_protocol::messages::alter_replica_log_dirs_request::{
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
 
-/// How often the broker is asked how far it is.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Move partitions to another log directory of their broker, without interrupting clients.
@@ -53,7 +52,7 @@ pub struct Args {
     connection: Connection,
 }
 
-/// What is to go where.
+/// One `TOPIC[:PARTITIONS]=DIR` argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct MoveSpec {
     partitions: Partitions,
@@ -68,13 +67,12 @@ impl FromStr for MoveSpec {
             .split_once('=')
             .filter(|(_, directory)| !directory.is_empty())
             .ok_or("TOPIC[:PARTITIONS]=DIR is expected")?;
-        // Brokers compare names letter by letter.
+        // Normalized, because brokers compare paths as strings.
         let directory = Path::new(directory).components().collect::<PathBuf>().display().to_string();
         Ok(Self { partitions: partitions.parse()?, directory })
     }
 }
 
-/// One replica on its way.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Move {
     partition: TopicPartition,
@@ -82,10 +80,6 @@ struct Move {
     directory: String,
 }
 
-/// Has them moved.
-///
-/// # Errors
-/// Where the cluster cannot be asked, or it is not said which replicas are meant.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(_) = args.connection.target()? {
         return Err(usage("only a running broker can move partitions: specify one with '-b HOST:PORT'"));
@@ -105,7 +99,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// The single replicas, and whether something that was asked for is not there.
+/// Expands the arguments into replicas. The flag is true if a named partition does not exist.
 async fn plan(args: &Args, cluster: &Cluster, output: &mut Output) -> anyhow::Result<(Vec<Move>, bool)> {
     let names: Vec<&str> = args.moves.iter().map(|spec| spec.partitions.topic.as_str()).collect();
     let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
@@ -149,7 +143,7 @@ fn broker_of(
     }
 }
 
-/// Asks the brokers to move; what they refuse is said. Returns what has begun.
+/// Sends AlterReplicaLogDirs and reports rejected moves. Returns the moves that started.
 async fn begin(
     cluster: &Cluster,
     moves: Vec<Move>,
@@ -217,7 +211,7 @@ async fn explain(cluster: &Cluster, each: &Move, code: i16, output: &mut Output)
     Ok(())
 }
 
-/// Waits until all have arrived, or were given up; true where one was.
+/// Waits until every move has completed or was abandoned. Returns whether any was abandoned.
 async fn wait(
     args: &Args,
     cluster: &Cluster,
@@ -276,13 +270,12 @@ async fn poll(cluster: &Cluster, moves: &[Move]) -> anyhow::Result<Vec<LogDir>> 
     Ok(dirs)
 }
 
-/// How far a move is.
 enum MoveState {
-    /// The replica is there, with so many bytes.
+    /// The replica is in the target directory, with this size.
     Complete(u64),
-    /// So many bytes of so many are.
+    /// `bytes` of `of` are copied.
     InProgress { of: u64, bytes: u64 },
-    /// It is not, and no copy of it.
+    /// The target directory has neither the replica nor a future replica.
     Abandoned,
 }
 

@@ -1,4 +1,4 @@
-//! Who shall keep which partition: Kafka's reassignment JSON, `TOPIC:PARTITIONS=BROKERS`, and what is wrong with them.
+//! Parses and validates replica assignments: Kafka's reassignment JSON, and `TOPIC[:PARTITIONS]=BROKERS`.
 //!
 //! ```text
 //! {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3],"log_dirs":["any","any","any"]}]}
@@ -16,25 +16,24 @@ use klamm_client::ClusterMetadata;
 use klamm_types::{TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-/// The replicas that partitions shall have, the preferred leader first.
+/// The target replicas of each partition, preferred leader first.
 pub(super) type Targets = BTreeMap<TopicPartition, Vec<i32>>;
 
-/// The version of the JSON, the only one there is.
+/// The only version of the JSON format.
 const VERSION: i32 = 1;
-/// A log directory of Kafka's JSON that leaves the choice to the broker.
+/// The `log_dirs` entry that lets the broker choose.
 const ANY_DIRECTORY: &str = "any";
 
-/// What is given on the command line: a file, standard input, or the wish itself.
+/// One command-line argument.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Source {
     Stdin,
-    /// Kafka's JSON.
+    /// A file of Kafka's reassignment JSON.
     File(String),
     /// `TOPIC[:PARTITIONS]=BROKERS`.
     Inline(InlineAssignment),
 }
 
-/// These partitions on those brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct InlineAssignment {
     partitions: Partitions,
@@ -80,7 +79,7 @@ impl FromStr for Source {
     }
 }
 
-/// What all the sources come to, before the cluster is asked about their topics.
+/// The assignments from all sources, not yet checked against the cluster's metadata.
 #[derive(Debug, Default)]
 pub(super) struct RequestedAssignments {
     targets: Targets,
@@ -88,10 +87,7 @@ pub(super) struct RequestedAssignments {
 }
 
 impl RequestedAssignments {
-    /// Reads files and standard input.
-    ///
-    /// # Errors
-    /// A file that cannot be read; a usage mistake for what cannot be meant.
+    /// Reads the files and standard input.
     pub(super) fn read(sources: &[Source]) -> anyhow::Result<Self> {
         let mut requested = Self::default();
         for source in sources {
@@ -112,7 +108,6 @@ impl RequestedAssignments {
         Ok(requested)
     }
 
-    /// The topics it is about.
     pub(super) fn topics(&self) -> Vec<String> {
         let inline_topics = self.inline.iter().map(|assignment| assignment.partitions.topic.to_string());
         let mut topics: Vec<String> =
@@ -122,10 +117,8 @@ impl RequestedAssignments {
         topics
     }
 
-    /// Every partition by itself; what the cluster does not have is said, and is a failure.
-    ///
-    /// # Errors
-    /// A usage mistake where a partition is given twice.
+    /// Expands the assignments to single partitions. Reports partitions that do not exist; the flag is false if there
+    /// were any. A partition that is given twice is a usage error.
     pub(super) fn resolve(
         mut self,
         metadata: &ClusterMetadata,
@@ -170,8 +163,8 @@ impl RequestedAssignments {
     }
 }
 
-/// The document in `text`, which may be all that kafka-reassign-partitions printed: `--generate` shows what is and then
-/// what it proposes, `--execute` what was, with more text behind it.
+/// Also accepts the whole output of kafka-reassign-partitions: `--generate` prints the current and then the proposed
+/// assignment, and `--execute` prints the current one followed by more text.
 fn document(text: &str) -> serde_json::Result<Document> {
     let behind = |heading| text.split_once(heading).map(|(_, json)| json);
     let printed = behind("Proposed partition reassignment configuration")
@@ -182,7 +175,7 @@ fn document(text: &str) -> serde_json::Result<Document> {
     }
 }
 
-/// Reads Kafka's JSON.
+/// Parses Kafka's reassignment JSON.
 pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
     let document = document(text).map_err(|error| {
         format!(
@@ -231,7 +224,7 @@ fn check_replicas(replicas: &[i32]) -> Result<(), String> {
     Ok(())
 }
 
-/// Kafka's JSON of these assignments, as one object.
+/// Formats assignments as Kafka's reassignment JSON.
 pub(super) fn to_json<'a>(
     assignments: impl IntoIterator<Item = (&'a TopicPartition, &'a [i32])>,
 ) -> impl Serialize {

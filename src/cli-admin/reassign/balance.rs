@@ -1,14 +1,15 @@
-//! Evening out a layout, one move at a time. Every move makes what it evens out strictly more even, so each pass ends.
+//! Balances a layout one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
+//! terminates.
 
 use super::planner::Layout;
 
-/// Spreads partitions over racks that could be in more of them than they are.
+/// Spreads each partition over as many racks as possible.
 pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
     for &index in planned {
         loop {
             let replicas = layout.replicas[index].clone();
             let now = layout.racks_of(&replicas);
-            // The last one first: leaders stay where they are.
+            // Try the last replica first, so that leaders stay in place.
             let better = (0..replicas.len()).rev().find_map(|place| {
                 let mut rest = replicas.clone();
                 rest.remove(place);
@@ -26,7 +27,7 @@ pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
     }
 }
 
-/// Evens out the replicas of each topic, then all of them.
+/// Balances the replicas of each topic, and then the total.
 pub(super) fn replicas(layout: &mut Layout<'_>, planned: &[usize]) {
     let mut rest = planned;
     while let [first, ..] = rest {
@@ -36,13 +37,14 @@ pub(super) fn replicas(layout: &mut Layout<'_>, planned: &[usize]) {
         even_out(layout, of_topic, |layout, id| layout.of_topic(*first, id), |_, _, _, _| true);
         rest = others;
     }
-    // A topic that is spread evenly stays so where its share of the busier broker is the larger one.
+    // Move a replica only if its topic has more on the source than on the target, so that balanced topics stay
+    // balanced.
     let keeps_topic =
         |layout: &Layout<'_>, index, from, to| layout.of_topic(index, from) > layout.of_topic(index, to);
     even_out(layout, planned, |layout, id| layout.load(id), keeps_topic);
 }
 
-/// Moves replicas from brokers that have more to such that have at least two fewer, the smallest logs first.
+/// Moves replicas to brokers that have at least two fewer, smallest logs first.
 fn even_out(
     layout: &mut Layout<'_>,
     among: &[usize],
@@ -76,7 +78,7 @@ fn next_move(
                 let after: Vec<i32> = before.iter().map(|&id| if id == from { to } else { id }).collect();
                 (layout.racks_of(&after) >= layout.racks_of(before)).then_some((index, after))
             });
-            // What is on its way already costs nothing more to send elsewhere.
+            // Redirecting a replica that is already being moved costs nothing extra.
             let cost = |(index, after): &(usize, Vec<i32>)| {
                 let one = &layout.placed[*index];
                 let is_copied = !one.replicas.contains(&to) && one.replicas.contains(&from);
@@ -90,7 +92,7 @@ fn next_move(
     None
 }
 
-/// Evens out who is the preferred leader of how many, by the order of replicas alone.
+/// Balances preferred leaders by reordering replicas, which copies no data.
 pub(super) fn leaders(layout: &mut Layout<'_>, among: &[usize]) {
     while let Some((index, after)) = next_leader(layout, among) {
         layout.set(index, after);

@@ -1,4 +1,4 @@
-//! What a reassignment waits for, as far as it can be seen from outside.
+//! Determines what a reassignment is waiting for, as far as a client can observe it.
 
 use std::fmt;
 
@@ -7,22 +7,35 @@ use klamm_types::{ByteSize, TopicPartition};
 use super::snapshot::Snapshot;
 use super::throttle::Throttles;
 
-/// Something that must happen before a reassignment is done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Blocker {
-    /// Nobody leads the partition, and these of its replicas are down.
-    NoLeader { down: Vec<i32> },
-    /// A broker that is to keep it is not there.
-    Down { broker: i32 },
-    /// A broker cannot use a log directory, or does not answer.
-    BrokerError { broker: i32, why: String },
-    /// A broker has no replica yet.
-    NoReplica { broker: i32 },
-    /// A broker fetches what it lacks.
-    Copying { broker: i32, left_bytes: u64, rate: Option<u64> },
-    /// A broker has all, but is not in sync.
-    OutOfSync { broker: i32, rate: Option<u64> },
-    /// All are in sync.
+    /// The partition has no leader, and these replicas are down.
+    NoLeader {
+        down: Vec<i32>,
+    },
+    /// A target broker is down.
+    Down {
+        broker: i32,
+    },
+    /// A broker has an offline log directory, or does not respond.
+    BrokerError {
+        broker: i32,
+        why: String,
+    },
+    NoReplica {
+        broker: i32,
+    },
+    Copying {
+        broker: i32,
+        left_bytes: u64,
+        rate: Option<u64>,
+    },
+    /// A replica has all the data but is not yet in the ISR.
+    OutOfSync {
+        broker: i32,
+        rate: Option<u64>,
+    },
+    /// All target replicas are in the ISR.
     Controller,
 }
 
@@ -52,13 +65,12 @@ impl fmt::Display for Blocker {
 }
 
 impl Blocker {
-    /// Whether it will not end by itself, however long one waits.
+    /// Whether waiting alone will not resolve it.
     pub(super) fn needs_intervention(&self) -> bool {
         matches!(self, Self::NoLeader { .. } | Self::Down { .. } | Self::BrokerError { .. })
     }
 }
 
-/// What a partition's reassignment waits for.
 pub(super) fn blockers(
     snapshot: &Snapshot,
     partition: &TopicPartition,
@@ -95,7 +107,7 @@ pub(super) fn blockers(
     blockers
 }
 
-/// Several, in one line.
+/// Joins the blockers into one line.
 pub(super) fn summarize(blockers: &[Blocker]) -> String {
     blockers.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }

@@ -1,4 +1,4 @@
-//! `reassign cancel`: gives up what is under way; partitions stay where they were.
+//! `reassign cancel`: cancels reassignments in progress, which restores the previous replicas.
 
 use std::collections::BTreeMap;
 
@@ -48,7 +48,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Gives up, or shows what would be.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.partitions.is_empty() && !args.all {
         return Err(usage("specify the partitions: 'TOPIC[:PARTITIONS]' or '--all'"));

@@ -1,8 +1,8 @@
-//! `klamm reassign`: which brokers keep which partitions, planned, carried out, watched and taken back.
+//! `klamm reassign`: plans, runs, monitors and cancels partition reassignments.
 //!
-//! `assignment.rs` reads and prints Kafka's own JSON; `planner.rs` decides where replicas go, and `balance.rs` evens out
-//! what is there, both without asking anybody; `facts.rs` asks the cluster what is under way, `why.rs` says what it waits
-//! for; `throttle.rs` sets and removes the limits. `plan.rs`, `run.rs`, `status.rs` and `cancel.rs` are the commands.
+//! `assignment` parses and prints Kafka's JSON. `planner` and `balance` place replicas, without any I/O. `snapshot`
+//! queries the progress, `blockers` explains what a reassignment is waiting for, and `watch` waits for it. `throttle`
+//! sets and removes the replication throttle. `plan`, `run`, `status` and `cancel` are the commands.
 
 mod assignment;
 mod balance;
@@ -43,10 +43,6 @@ enum Action {
     Cancel(cancel::Args),
 }
 
-/// Runs the action.
-///
-/// # Errors
-/// Where the cluster cannot be asked, or what is wished cannot be meant.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Plan(args) => plan::run(&args, output),

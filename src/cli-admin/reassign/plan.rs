@@ -1,4 +1,4 @@
-//! `reassign plan`: Kafka's reassignment JSON on stdout, and for people on stderr what would move.
+//! `reassign plan`: prints Kafka's reassignment JSON on stdout and a summary on stderr.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ use super::ids;
 use super::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
 use super::snapshot::Sizes;
 
-/// Lines of the table before the rest is only counted.
+/// Further rows of the summary are only counted.
 const ROWS_MAX: usize = 100;
 
 /// Generate a reassignment plan that copies as little data as possible.
@@ -65,7 +65,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Prints the plan.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -96,7 +95,6 @@ impl Args {
     }
 }
 
-/// What each broker is good for.
 fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::Result<Vec<Broker>> {
     for id in args.decommission.iter().chain(&args.brokers) {
         if !registered.contains_key(id) {
@@ -123,7 +121,7 @@ fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::R
     Ok(brokers)
 }
 
-/// All partitions, those marked that are meant; `None` where something that is asked for is not there.
+/// All partitions, with the selected ones marked; `None` if a named partition does not exist.
 async fn placed(
     args: &Args,
     cluster: &Cluster,
@@ -162,7 +160,7 @@ async fn placed(
     complete.then_some(placed)
 }
 
-/// Says what moves, and what brokers have before and after.
+/// Prints the moves, and each broker's load before and after.
 fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change], output: &mut Output) {
     if changes.is_empty() {
         output.info("no partition has to move");

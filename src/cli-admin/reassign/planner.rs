@@ -1,7 +1,7 @@
-//! Where replicas go: the plan that moves least. Pure, and the same for the same facts.
+//! Places replicas with as few moves as possible. The planner is deterministic and does no I/O.
 //!
-//! A replica that may stay where it is stays there. One that must go, or is new, goes to the broker that has least of its
-//! topic, then least of all, in a rack that keeps no other replica of it where there is one.
+//! A replica stays on its broker if it can. A new or displaced replica goes to the broker with the fewest replicas of
+//! its topic, then the fewest overall, preferring a rack that has no other replica of the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,17 +10,16 @@ use thiserror::Error;
 
 use super::balance;
 
-/// What a broker is good for in a plan.
+/// How a plan may use a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// It keeps what it has, and may get more.
+    /// Keeps its replicas and may receive more. A `Frozen` broker keeps them but receives none.
     Eligible,
     Frozen,
-    /// Nothing of what is planned for stays there.
+    /// All planned replicas are moved away.
     Excluded,
 }
 
-/// A broker.
 #[derive(Debug, Clone)]
 pub(super) struct Broker {
     pub(super) id: i32,
@@ -28,28 +27,25 @@ pub(super) struct Broker {
     pub(super) role: Role,
 }
 
-/// A partition as it is.
 #[derive(Debug, Clone)]
 pub(super) struct CurrentAssignment {
     pub(super) partition: TopicPartition,
     pub(super) replicas: Vec<i32>,
     pub(super) size_bytes: u64,
-    /// Whether it is planned for; the others only count as load.
+    /// Unplanned partitions only contribute to the brokers' load.
     pub(super) is_planned: bool,
 }
 
-/// What is wanted.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PlanOptions {
-    /// Replicas of each partition; as many as it has, where that is not said.
+    /// `None` keeps each partition's current factor.
     pub(super) replication_factor: Option<usize>,
-    /// Whether what could stay is moved so that all brokers have as much.
+    /// Also move replicas that could stay, to balance the brokers.
     pub(super) balances: bool,
-    /// Whether racks do not count.
     pub(super) ignores_racks: bool,
 }
 
-/// A partition that gets other replicas, or others first.
+/// A partition whose replicas, or their order, change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) partition: TopicPartition,
@@ -59,36 +55,28 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// Who gets a copy.
+    /// The brokers that receive a new replica.
     pub(super) fn adding(&self) -> impl Iterator<Item = i32> {
         self.to.iter().copied().filter(|id| !self.from.contains(id))
     }
 
-    /// What is copied.
     pub(super) fn copied_bytes(&self) -> u64 {
         self.size_bytes * self.adding().count() as u64
     }
 }
 
-/// Why there is no plan.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum PlanError {
-    /// Fewer brokers than replicas.
     #[error("{partition} needs {wanted} replicas, but only {there} brokers are eligible")]
-    TooFewBrokers {
-        partition: TopicPartition,
-        wanted: usize,
-        /// How many brokers there are for them.
-        there: usize,
-    },
-    /// Racks on some brokers only: they cannot be counted with.
+    TooFewBrokers { partition: TopicPartition, wanted: usize, there: usize },
+    /// Only some brokers have a rack, so rack-aware placement is impossible.
     #[error(
         "broker {without} has no rack but broker {with} has one: set a rack on all brokers, or use '--ignore-racks'"
     )]
     SomeRacks { without: i32, with: i32 },
 }
 
-/// Makes the plan: what changes, in the order of the partitions.
+/// Returns the changes in the order of `placed`.
 pub(super) fn plan(
     placed: &[CurrentAssignment],
     brokers: &[Broker],
@@ -119,16 +107,16 @@ pub(super) fn plan(
         .collect())
 }
 
-/// Replicas on brokers while they are being moved about, and what that comes to.
+/// The assignment being planned, with replica counts kept up to date.
 pub(super) struct Layout<'a> {
     pub(super) placed: &'a [CurrentAssignment],
     pub(super) replicas: Vec<Vec<i32>>,
     brokers: BTreeMap<i32, &'a Broker>,
     has_racks: bool,
     load: BTreeMap<i32, i64>,
-    /// Partitions by preferred leader.
+    /// The number of partitions, by preferred leader.
     leads: BTreeMap<i32, i64>,
-    /// Replicas by topic and broker.
+    /// The number of replicas, by topic and broker.
     of_topic: BTreeMap<(&'a str, i32), i64>,
 }
 
@@ -170,7 +158,6 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Gives a partition these replicas.
     pub(super) fn set(&mut self, index: usize, replicas: Vec<i32>) {
         let before = std::mem::take(&mut self.replicas[index]);
         self.count(index, &before, -1);
@@ -178,7 +165,6 @@ impl<'a> Layout<'a> {
         self.replicas[index] = replicas;
     }
 
-    /// Brokers that may get replicas.
     pub(super) fn eligible_brokers(&self) -> Vec<i32> {
         let eligible_brokers = self.brokers.values().filter(|broker| broker.role == Role::Eligible);
         eligible_brokers.map(|broker| broker.id).collect()
@@ -198,7 +184,7 @@ impl<'a> Layout<'a> {
     }
 
     fn role(&self, id: i32) -> Role {
-        // Who is not registered any more keeps nothing.
+        // An unregistered broker keeps no replicas.
         self.brokers.get(&id).map_or(Role::Excluded, |broker| broker.role)
     }
 
@@ -206,7 +192,7 @@ impl<'a> Layout<'a> {
         if self.has_racks { self.brokers.get(&id)?.rack.as_deref() } else { None }
     }
 
-    /// How many of these brokers are in the rack of `id`.
+    /// How many of `replicas` are in the rack of broker `id`.
     fn in_rack_of(&self, id: i32, replicas: &[i32]) -> usize {
         match self.rack(id) {
             Some(rack) => replicas.iter().filter(|&&other| self.rack(other) == Some(rack)).count(),
@@ -214,24 +200,24 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// How many racks these brokers are in.
+    /// The number of distinct racks of `replicas`.
     pub(super) fn racks_of(&self, replicas: &[i32]) -> usize {
         replicas.iter().filter_map(|&id| self.rack(id)).collect::<BTreeSet<_>>().len()
     }
 
-    /// How many racks replicas can be in.
+    /// The number of racks with an eligible broker.
     pub(super) fn racks(&self) -> usize {
         self.racks_of(&self.eligible_brokers())
     }
 
-    /// Where a further replica of a partition goes that has `replicas`; `None` where no broker is left.
+    /// The best broker for one more replica of a partition; `None` if no broker is left.
     pub(super) fn best_broker(&self, index: usize, replicas: &[i32]) -> Option<i32> {
         let free = self.eligible_brokers().into_iter().filter(|id| !replicas.contains(id));
         free.min_by_key(|&id| (self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id))
     }
 
-    /// Which replica is missed least where there is one too many: never the first, then who can take nothing, who
-    /// shares a rack, who has most.
+    /// The replica to drop: never the preferred leader; otherwise prefer an ineligible broker, then a shared rack, then
+    /// the highest load.
     fn most_dispensable(&self, index: usize, replicas: &[i32]) -> Option<i32> {
         let others = replicas.iter().copied().skip(1);
         others.max_by_key(|&id| {
@@ -240,7 +226,7 @@ impl<'a> Layout<'a> {
         })
     }
 
-    /// Has a partition keep what may stay, and as many replicas as are wanted.
+    /// Removes replicas from excluded brokers, and adds or drops replicas to reach the replication factor.
     fn resize(&mut self, index: usize, replication_factor: Option<usize>) -> Result<(), PlanError> {
         let before = self.replicas[index].clone();
         let wanted = replication_factor.unwrap_or(before.len());
@@ -250,7 +236,8 @@ impl<'a> Layout<'a> {
             let Some(dropped) = self.most_dispensable(index, &kept) else { break };
             kept.retain(|&id| id != dropped);
         }
-        // Who comes takes the place of who goes, so that a preferred leader is replaced as one.
+        // A new replica takes the position of a removed one, so that a preferred leader's replacement becomes the
+        // preferred leader.
         let mut after: Vec<Option<i32>> = before.iter().map(|&id| kept.contains(&id).then_some(id)).collect();
         while kept.len() < wanted {
             let Some(candidate) = self.best_broker(index, &kept) else {
@@ -358,7 +345,7 @@ mod tests {
         assert!(plan(&there, &some, PlanOptions { ignores_racks: true, ..Default::default() }).is_ok());
     }
 
-    /// Random clusters: whatever is wished, the plan is one that a controller accepts and that does what was wished.
+    /// On random clusters, every plan is valid for a controller and satisfies its options.
     #[test]
     fn random_plans_satisfy_their_invariants() {
         let seed = std::env::var("KLAMM_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(7);

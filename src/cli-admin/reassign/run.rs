@@ -1,4 +1,4 @@
-//! `reassign run`: has the cluster do it, waits until it is done, and takes the throttle away.
+//! `reassign run`: starts reassignments, waits for them, and removes the throttle.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,7 +70,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// Carries it out.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let requested = RequestedAssignments::read(&args.sources)?;
     let has_started = Cell::new(false);
@@ -139,20 +138,17 @@ fn owned((partition, replicas): (&TopicPartition, &Vec<i32>)) -> (TopicPartition
     (partition.clone(), replicas.clone())
 }
 
-/// Where a partition is on the way to what is wanted.
+/// A partition's state relative to its target replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum State {
     Done,
-    /// On its way there.
     InProgress,
-    /// On its way to other brokers.
+    /// Being reassigned to these other replicas.
     Conflicting(Vec<i32>),
-    /// Not on its way.
     NotStarted,
 }
 
 impl State {
-    /// How all of them stand.
     pub(super) fn of(snapshot: &Snapshot, targets: &Targets) -> BTreeMap<TopicPartition, Self> {
         let state = |partition: &TopicPartition, target: &Vec<i32>| match snapshot.ongoing.get(partition) {
             Some(ongoing) if ongoing.target() == *target => Self::InProgress,
@@ -164,7 +160,7 @@ impl State {
     }
 }
 
-/// Whether all of it can be begun; says what cannot.
+/// Whether all reassignments can be started. Reports those that cannot.
 async fn check(
     cluster: &Cluster,
     snapshot: &Snapshot,
@@ -204,7 +200,7 @@ async fn check(
     Ok(is_possible)
 }
 
-/// What is copied: what is on its way, and what will be.
+/// The partitions that need copying, whether or not it has started.
 fn moving(snapshot: &Snapshot, targets: &Targets) -> Vec<Moving> {
     let one = |(partition, target): (&TopicPartition, &Vec<i32>)| {
         let sources = match snapshot.ongoing.get(partition) {
@@ -232,7 +228,7 @@ fn write_rollback(path: &str, snapshot: &Snapshot, targets: &Targets) -> anyhow:
     Ok(())
 }
 
-/// Asks the controller for these replicas (`None`: to give up what is under way); what it refuses comes back.
+/// Sends AlterPartitionReassignments; replicas of `None` cancel a reassignment. Returns the rejected partitions.
 pub(super) async fn alter<'a>(
     cluster: &Cluster,
     requested: impl Iterator<Item = (&'a TopicPartition, Option<&'a Vec<i32>>)>,
@@ -261,7 +257,7 @@ pub(super) async fn alter<'a>(
         topics: topics.collect(),
         ..Default::default()
     };
-    // To ask for the same again does nothing, so that what was perhaps done may be asked for again.
+    // The request is idempotent, so it is safe to retry.
     let response = cluster
         .retrying(|| async {
             let response = cluster.controller(&request).await?;
@@ -287,7 +283,7 @@ pub(super) async fn alter<'a>(
     Ok(rejected)
 }
 
-/// Takes the throttle of these partitions away, and says so.
+/// Removes the throttle of these partitions and reports the result.
 pub(super) async fn remove_throttle(
     cluster: &Cluster,
     targets: &Targets,

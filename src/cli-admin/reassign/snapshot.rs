@@ -1,4 +1,4 @@
-//! What a cluster says about its reassignments at one moment: what is under way, who has how much of it.
+//! A snapshot of a cluster's reassignments: which are in progress, and how much each new replica has copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,35 +9,30 @@ use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, Partition
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 
-/// How long the controller may take over one request.
 pub(super) const TIMEOUT_MS: i32 = 30_000;
-/// How long a broker may take to say what it has, while the others wait.
+/// How long to wait for one broker's DescribeLogDirs response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A reassignment that is under way.
+/// A reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ongoing {
-    /// All that have a replica now or are to have one.
+    /// The union of the current and the target replicas.
     pub(super) replicas: Vec<i32>,
-    /// Who of them is new.
     pub(super) adding: Vec<i32>,
-    /// Who of them goes at the end.
     pub(super) removing: Vec<i32>,
 }
 
 impl Ongoing {
-    /// Who keeps the partition in the end.
     pub(super) fn target(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
     }
 
-    /// Who kept it before.
+    /// The replicas before the reassignment.
     pub(super) fn before(&self) -> Vec<i32> {
         self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
     }
 }
 
-/// All reassignments of the cluster that are under way.
 pub(super) async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition, Ongoing>, ClientError> {
     let request =
         ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None, ..Default::default() };
@@ -63,16 +58,16 @@ pub(super) async fn ongoing(cluster: &Cluster) -> Result<BTreeMap<TopicPartition
     Ok(found)
 }
 
-/// What brokers have of partitions, and what keeps them from saying so.
+/// Replica sizes from DescribeLogDirs.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sizes {
     by_replica: BTreeMap<(TopicPartition, i32), u64>,
-    /// Log directories that are offline, and brokers that do not answer.
+    /// Offline log directories and failed requests, by broker.
     pub(super) errors: BTreeMap<i32, String>,
 }
 
 impl Sizes {
-    /// Asks brokers side by side; one that does not answer costs [`RESPONSE_TIMEOUT`].
+    /// Queries the brokers concurrently. An unresponsive one delays the result by [`RESPONSE_TIMEOUT`].
     pub(super) async fn query<'a>(
         cluster: &Cluster,
         brokers: impl IntoIterator<Item = BrokerId>,
@@ -120,12 +115,12 @@ impl Sizes {
         }
     }
 
-    /// What a broker has of a partition.
+    /// The size of the replica on `broker`.
     pub(super) fn of(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
         self.by_replica.get(&(partition.clone(), broker)).copied()
     }
 
-    /// The size of a partition, as its leader has it, else as whoever has most.
+    /// The size of the leader replica, or else of the largest one.
     pub(super) fn of_partition(&self, partition: &TopicPartition, leader: Option<i32>) -> u64 {
         let of_leader = leader.and_then(|leader| self.of(partition, leader));
         let of_all = self.by_replica.range((partition.clone(), i32::MIN)..=(partition.clone(), i32::MAX));
@@ -133,7 +128,6 @@ impl Sizes {
     }
 }
 
-/// One look at a cluster.
 #[derive(Debug, Clone)]
 pub(super) struct Snapshot {
     pub(super) ongoing: BTreeMap<TopicPartition, Ongoing>,
@@ -141,7 +135,7 @@ pub(super) struct Snapshot {
     pub(super) sizes: Sizes,
 }
 
-/// How many bytes of how many the new replicas of a partition have.
+/// The bytes that a partition's new replicas have copied, out of the total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Copied {
     pub(super) bytes: u64,
@@ -155,10 +149,9 @@ impl Copied {
 }
 
 impl Snapshot {
-    /// Looks at the partitions of `topics`.
     pub(super) async fn at(cluster: &Cluster, topics: &BTreeSet<String>) -> Result<Self, ClientError> {
-        // In this order: what is no longer under way has its replicas in the metadata by then, but for brokers that
-        // learn of it late.
+        // List the reassignments first, so that the metadata already shows the result of completed ones, unless that
+        // broker's metadata is stale.
         let mut ongoing = ongoing(cluster).await?;
         ongoing.retain(|partition, _| topics.contains(partition.topic.as_str()));
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
@@ -173,28 +166,23 @@ impl Snapshot {
         Ok(Self { ongoing, metadata, sizes })
     }
 
-    /// What the metadata says of a partition.
     pub(super) fn partition(&self, partition: &TopicPartition) -> Option<&PartitionMetadata> {
         self.metadata.topics.get(partition.topic.as_str())?.partition(partition.partition)
     }
 
-    /// Who keeps a partition, by the metadata.
     pub(super) fn replicas(&self, partition: &TopicPartition) -> Vec<i32> {
         let known = self.partition(partition);
         known.map(|known| known.replicas.iter().map(|id| id.0).collect()).unwrap_or_default()
     }
 
-    /// Who leads it.
     pub(super) fn leader(&self, partition: &TopicPartition) -> Option<i32> {
         self.partition(partition)?.leader.map(|leader| leader.0)
     }
 
-    /// Whether a broker is there.
     pub(super) fn is_alive(&self, id: i32) -> bool {
         self.metadata.brokers.contains_key(&BrokerId(id))
     }
 
-    /// How far the copies of a partition are.
     pub(super) fn copied(&self, partition: &TopicPartition) -> Copied {
         let Some(ongoing) = self.ongoing.get(partition) else { return Copied::default() };
         let whole = self.sizes.of_partition(partition, self.leader(partition));

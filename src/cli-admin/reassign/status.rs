@@ -1,4 +1,4 @@
-//! `reassign status`: what is under way, how much is left, and what it waits for.
+//! `reassign status`: reassignments in progress, the bytes left to copy, and what they are waiting for.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +38,6 @@ pub(super) struct Args {
     connection: Connection,
 }
 
-/// One line.
 struct Row {
     partition: TopicPartition,
     state: &'static str,
@@ -49,7 +48,6 @@ struct Row {
     blockers: Vec<Blocker>,
 }
 
-/// Prints it.
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let requested = RequestedAssignments::read(&args.sources)?;
     block_on(0, async {

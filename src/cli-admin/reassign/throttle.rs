@@ -1,8 +1,8 @@
-//! The limit on what replication may take, as Kafka's own tool sets it: a rate on the brokers that are concerned, and on
-//! the topics which replicas it counts for.
+//! The replication throttle, set as Kafka's tool sets it: a rate on the brokers involved, and lists of throttled
+//! replicas on the topics.
 //!
-//! What others have set stays: entries are added to a topic's lists and taken out again one by one, and a rate goes only
-//! when no other reassignment is under way.
+//! Throttles of other reassignments are preserved: list entries are added and removed individually, and the rates are
+//! removed only if no other reassignment is throttled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
@@ -19,7 +19,7 @@ use klamm_types::{BrokerId, ByteSize, TopicPartition};
 
 const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
-/// Sources of a value that was set while the topic, or the broker, was there.
+/// The `ConfigSource` values of dynamic topic and broker configurations.
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 const DYNAMIC_BROKER_CONFIG: i8 = 2;
 const SET: i8 = 0;
@@ -27,16 +27,16 @@ const DELETE: i8 = 1;
 const APPEND: i8 = 2;
 const SUBTRACT: i8 = 3;
 
-/// The sending side, and the side that fetches.
+/// Indexed by side: 0 is the leader, 1 the follower.
 const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
-/// Below this nothing would ever end.
+/// With a lower rate a reassignment would practically never complete.
 const RATE_MIN: u64 = 1 << 10;
 /// All replicas of a topic.
 const ALL: &str = "*";
 
-/// Bytes a second.
+/// Bytes per second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Rate(pub(super) u64);
 
@@ -54,7 +54,7 @@ impl FromStr for Rate {
     }
 }
 
-/// A partition on its way.
+/// A partition that is being copied from `sources` to `adding`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Moving {
     pub(super) partition: TopicPartition,
@@ -62,17 +62,16 @@ pub(super) struct Moving {
     pub(super) adding: Vec<i32>,
 }
 
-/// The limits that are set.
+/// The current throttle configuration.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Throttles {
-    /// By broker: what it may send, what it may fetch.
+    /// The leader and follower rates, by broker.
     rates: BTreeMap<i32, [Option<u64>; 2]>,
-    /// By topic: whose sending, whose fetching.
+    /// The leader and follower throttled replicas, by topic.
     replicas: BTreeMap<String, [Vec<String>; 2]>,
 }
 
 impl Throttles {
-    /// Asks for what is set on these brokers and topics.
     pub(super) async fn read(
         cluster: &Cluster,
         brokers: impl IntoIterator<Item = BrokerId>,
@@ -108,7 +107,7 @@ impl Throttles {
         self.list(partition.topic.as_str(), side).iter().any(|one| *one == entry || one == ALL)
     }
 
-    /// What limits the fetching of `broker` from `leader`.
+    /// The effective rate at which `broker` may fetch from `leader`.
     pub(super) fn rate(&self, partition: &TopicPartition, leader: Option<i32>, broker: i32) -> Option<u64> {
         let of = |id: i32, side: usize| {
             let rate = (*self.rates.get(&id)?)[side]?;
@@ -117,7 +116,7 @@ impl Throttles {
         [leader.and_then(|leader| of(leader, 0)), of(broker, 1)].into_iter().flatten().min()
     }
 
-    /// Whether anything is set for one of these partitions.
+    /// Whether any of these partitions has a throttled replica.
     fn has_any(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
         partitions.iter().any(|partition| {
             let prefix = format!("{}:", partition.partition);
@@ -146,7 +145,7 @@ fn resource(resource_type: i8, name: &str, keys: &[&str]) -> DescribeConfigsReso
     }
 }
 
-/// The values of two keys that were set at `source`.
+/// The values of two keys, if they were set at `source`.
 fn values(
     result: &DescribeConfigsResult,
     keys: &[&str; 2],
@@ -161,7 +160,7 @@ fn values(
     }))
 }
 
-/// Limits what is moving to `rate`, before it moves.
+/// Throttles the `moving` partitions to `rate`. Call it before starting the reassignment.
 pub(super) async fn set(
     cluster: &Cluster,
     rate: Rate,
@@ -200,17 +199,17 @@ pub(super) async fn set(
     Ok(())
 }
 
-/// What there was to take away.
+/// What [`clear`] removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cleared {
     Nothing,
-    /// Entries of topics; the rates stay, for they are others' as well.
+    /// Only the topics' entries; other reassignments still need the rates.
     Replicas,
-    /// Entries of topics, and the rates of brokers.
+    /// The topics' entries and the brokers' rates.
     All,
 }
 
-/// Takes away what limits these partitions, and the rates of brokers unless they limit some of `others` too.
+/// Removes the throttle of `partitions`, and the brokers' rates unless any of `others` is throttled.
 pub(super) async fn clear(
     cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,
@@ -224,7 +223,7 @@ pub(super) async fn clear(
         return Ok(Cleared::Nothing);
     }
     let limits_others = lists.has_any(others);
-    // The rates first: the entries are what says that they are to go, should this be interrupted.
+    // Rates first: if this is interrupted, the remaining entries make a rerun finish the cleanup.
     if !limits_others {
         clear_rates(cluster).await?;
     }
@@ -250,7 +249,7 @@ async fn clear_rates(cluster: &Cluster) -> Result<(), ClientError> {
     Ok(())
 }
 
-/// How a topic's list gets rid of the entries of these partitions.
+/// The change that removes the entries of `partitions` from a topic's list.
 fn without(
     throttles: &Throttles,
     topic: &str,
@@ -284,7 +283,7 @@ fn altered(resource_type: i8, name: &str, configs: Vec<AlterableConfig>) -> Alte
     AlterConfigsResource { resource_type, resource_name: name.into(), configs, ..Default::default() }
 }
 
-/// Changes configurations: of a broker, by itself; of topics, by the controller.
+/// Broker configurations go to that broker, and topic configurations to the controller.
 async fn alter(
     cluster: &Cluster,
     broker: Option<BrokerId>,

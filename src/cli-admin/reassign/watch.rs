@@ -1,4 +1,4 @@
-//! Waiting for reassignments: bars on a terminal, a line for what is done, and why nothing moves where nothing does.
+//! Waits for reassignments, with progress bars, a line for each completed partition, and the reason for any stall.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,28 +17,28 @@ use super::ids;
 use super::snapshot::{Copied, Snapshot};
 use super::throttle::Throttles;
 
-/// Between two looks, at first and at most.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
-/// After so long without an answer from any broker the cluster is taken to be gone.
+/// The command fails if no broker has responded for this long.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(300);
-/// After so long without a byte it is said why.
+/// A partition that has copied nothing for this long is reported as stalled.
 const STALL_THRESHOLD: Duration = Duration::from_secs(5);
-/// How often a partition must be found neither on its way nor there, before that is believed: brokers learn late.
+/// How many polls may show a partition neither moving nor at its target before it is considered canceled. Brokers'
+/// metadata can be stale.
 const LOST_MAX: u32 = 10;
-/// So many partitions get a bar of their own.
+/// Maximum number of per-partition progress bars.
 const BARS_MAX: usize = 8;
-/// So many reasons are given at a time.
+/// Maximum number of stalls explained per poll.
 const REASONS_MAX: usize = 5;
 
-/// A partition that is not there yet.
+/// A partition that has not reached its target.
 struct Waiting {
     target: Vec<i32>,
     copied: Copied,
-    /// When a byte last came.
+    /// When it last made progress.
     moved: Duration,
     lost: u32,
-    /// What was said about it last.
+    /// The reason reported for the current stall; empty if none was.
     last_reason: String,
     bar: Option<ProgressBar>,
 }
@@ -57,7 +57,6 @@ pub(super) struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    /// Watches partitions on their way to their targets.
     pub(super) fn new(cluster: &'a Cluster, targets: Targets, json: bool, output: &Output) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
         let moved = clock.elapsed();
@@ -85,12 +84,10 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Waits until all are there or given up: [`Exit::Done`], [`Exit::Failed`] where one was given up,
-    /// [`Exit::Condition`] where the time is up.
+    /// Returns [`Exit::Done`] once all reassignments complete, [`Exit::Failed`] if any was canceled or replaced, and
+    /// [`Exit::Condition`] after `at_most`.
     ///
-    /// # Errors
-    /// Where stdout takes no more, no broker has answered for [`UNREACHABLE_TIMEOUT`], or a broker's refusal that another try
-    /// does not mend.
+    /// Fails on a non-retriable error, or if no broker responds for [`UNREACHABLE_TIMEOUT`].
     pub(super) async fn wait(
         &mut self,
         at_most: Option<Duration>,
@@ -106,7 +103,7 @@ impl<'a> Watch<'a> {
                     self.take(&snapshot, output)?;
                     self.report_stalls(&snapshot, output).await;
                 }
-                // Brokers come and go while partitions move.
+                // Brokers may restart during a reassignment.
                 Err(error) if error.is_retriable() => {
                     let now = self.clock.elapsed();
                     match unreachable_since {
@@ -137,7 +134,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    /// Takes note of what has come.
+    /// Updates each partition's progress from a snapshot.
     fn take(&mut self, snapshot: &Snapshot, output: &mut Output) -> anyhow::Result<()> {
         let now = self.clock.elapsed();
         let partitions: Vec<TopicPartition> = self.waiting.keys().cloned().collect();
@@ -219,7 +216,6 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// Says why nothing moves, where nothing does.
     async fn report_stalls(&mut self, snapshot: &Snapshot, output: &mut Output) {
         let now = self.clock.elapsed();
         let is_stalled = |waiting: &Waiting| {

@@ -1,5 +1,5 @@
-//! `topics create`, `topics alter` and `topics delete`. Each topic is judged alone: one that is refused does
-//! not keep the others from being done, and the exit code says that something was refused.
+//! `topics create`, `topics alter` and `topics delete`. Topics are handled independently: a rejected one fails the
+//! command but does not stop the others.
 
 use anyhow::bail;
 use klamm_cli_base::args::{Connection, Target, parse_property};
@@ -26,9 +26,8 @@ use serde_json::json;
 
 use super::{Selected, Selection, keep};
 
-/// How long the controller may take over one request.
 const TIMEOUT_MS: i32 = 30_000;
-/// The first DeleteTopics that takes names, or ids, in a field of its own.
+/// The first DeleteTopics version that uses `topics` instead of `topic_names`.
 const DELETE_BY_STATE_FROM: i16 = 6;
 
 /// Create topics.
@@ -136,7 +135,7 @@ pub struct DeleteArgs {
     connection: Connection,
 }
 
-/// For each partition its brokers, the preferred leader first.
+/// The brokers of each partition, preferred leader first.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Assignment(Vec<Vec<i32>>);
 
@@ -159,7 +158,6 @@ fn parse_assignment(text: &str) -> Result<Assignment, String> {
     partitions.collect::<Result<_, _>>().map(Assignment)
 }
 
-/// Creates them.
 pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.connection.for_writing(output, async |cluster, output| {
         let response = cluster.change_topics(|_| create_request(args)).await?;
@@ -208,7 +206,7 @@ fn create_request(args: &CreateArgs) -> CreateTopicsRequest {
     }
 }
 
-/// Says what became of one topic; whether it is well.
+/// Prints one topic's result. Returns whether it succeeded.
 fn report_created(
     args: &CreateArgs,
     cluster: &Cluster,
@@ -261,7 +259,6 @@ fn report_created(
     Ok(true)
 }
 
-/// Adds partitions.
 pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
     require_selection(&args.selection)?;
     args.connection.for_changing(output, async |cluster, output| {
@@ -307,7 +304,7 @@ fn alter_request(args: &AlterArgs, topics: &[TopicView]) -> CreatePartitionsRequ
     }
 }
 
-/// Says what became of one topic; whether it is well.
+/// Prints one topic's result. Returns whether it succeeded.
 fn report_altered(
     args: &AlterArgs,
     cluster: &Cluster,
@@ -336,7 +333,6 @@ fn report_altered(
     Ok(true)
 }
 
-/// Deletes them, or shows what would be deleted.
 pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     require_selection(&args.selection)?;
     if args.execute {
@@ -348,7 +344,7 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
         });
     }
     match args.connection.target()? {
-        // Showing needs no broker, and no lock.
+        // A dry run needs neither a broker nor the directory lock.
         Target::Dir(dir) => {
             let directory = Directory::open(&dir)?;
             let (topics, selected) = keep(&args.selection, directory.topics()?);
@@ -406,7 +402,7 @@ fn show_deletion<E: std::fmt::Display>(
     Ok(())
 }
 
-/// By name in every version.
+/// Topics are identified by name in every version.
 fn delete_request(topics: &[TopicView], version: i16) -> DeleteTopicsRequest {
     let names = topics.iter().map(|topic| topic.topic.as_str().into());
     let request = DeleteTopicsRequest { timeout_ms: TIMEOUT_MS, ..Default::default() };
@@ -454,7 +450,7 @@ async fn execute_deletion(
     Ok(failed)
 }
 
-/// What changes something must be told which topics: all of them is never meant by silence.
+/// Commands that modify topics never default to all topics.
 fn require_selection(selection: &Selection) -> anyhow::Result<()> {
     if selection.topics.is_empty() && selection.regex.is_none() {
         return Err(usage("specify the topics: 'TOPIC…' or '--regex REGEX'"));
@@ -462,7 +458,7 @@ fn require_selection(selection: &Selection) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The topics that are meant, and whether all that were named are there.
+/// The selected topics, and a failure if a named topic does not exist.
 async fn selected_topics(
     cluster: &Cluster,
     selection: &Selection,
@@ -475,7 +471,8 @@ async fn selected_topics(
     check_selection(topics, selected, selection, ignore_missing, output)
 }
 
-/// Complains of what is not there, unless it `ignore_missing`. What is hidden may be missing, too.
+/// Reports missing topics unless `ignore_missing`. An unauthorized topic may be missing too, so it is then only a
+/// warning.
 fn check_selection(
     topics: Vec<TopicView>,
     mut selected: Selected,

@@ -1,7 +1,7 @@
-//! `klamm topics`: list, describe, create, alter and delete topics.
+//! `klamm topics`: lists, describes, creates, alters and deletes topics.
 //!
-//! `view.rs` is what is known of topics, read from a cluster or (by `cli/directory/mod.rs`) from a directory;
-//! `show.rs` prints it; `change.rs` creates, alters and deletes.
+//! The descriptions come from [`klamm_cli_base::topics`] for a cluster, and from [`klamm_cli_base::directory`] for a
+//! log directory.
 
 mod change;
 mod show;
@@ -46,7 +46,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
-/// Which of the topics there are.
+/// The topics that a command applies to.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Selection {
     /// Topic names [default: all except internal topics]
@@ -63,7 +63,7 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Of the topics there are (name, whether internal) those that are meant, and the names that are not there.
+    /// Applies the selection to the existing topics, given as (name, is internal).
     fn choose<'a>(&self, existing: impl IntoIterator<Item = (&'a str, bool)>) -> Selected {
         let mut selected = Selected { names: Vec::new(), missing: self.topics.clone(), hidden: Vec::new() };
         for (name, is_internal) in existing {
@@ -82,24 +82,24 @@ impl Selection {
     }
 }
 
-/// Those of `topics` that are meant.
 fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, Selected) {
     let selected = selection.choose(topics.iter().map(|topic| (topic.topic.as_str(), topic.internal)));
     topics.retain(|topic| selected.names.contains(&topic.topic));
     (topics, selected)
 }
 
-/// What a [`Selection`] came to.
+/// The result of applying a [`Selection`].
 #[derive(Debug, PartialEq, Eq)]
 struct Selected {
     names: Vec<String>,
     missing: Vec<String>,
-    /// What is said of each topic that is named, and not for the eyes of whoever asks.
+    /// An error message for each named topic that the client is not authorized to describe.
     hidden: Vec<String>,
 }
 
 impl Selected {
-    /// Tells what is hidden from what is missing. The list of all topics has neither; a question by name has the reason.
+    /// Separates unauthorized topics from missing ones. A Metadata request for all topics omits both; a request by name
+    /// returns the error code.
     async fn find_unauthorized(&mut self, cluster: &Cluster) -> anyhow::Result<()> {
         if self.missing.is_empty() {
             return Ok(());
@@ -115,7 +115,7 @@ impl Selected {
         Ok(())
     }
 
-    /// Names each topic that was asked for and is not there, or not to be seen.
+    /// Reports each named topic that is missing or unauthorized.
     fn report_missing(&self, output: &mut Output) -> Exit {
         for topic in &self.missing {
             output.error(no_such_topic(topic));
@@ -127,7 +127,7 @@ impl Selected {
     }
 }
 
-/// A pattern that must match from the first character to the last.
+/// Anchors the pattern at both ends.
 fn whole_name(pattern: &str) -> Result<Regex, regex::Error> {
     Regex::new(&format!("^(?:{pattern})$"))
 }

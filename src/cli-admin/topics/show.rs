@@ -71,7 +71,6 @@ pub struct DescribeArgs {
     connection: Connection,
 }
 
-/// Prints the names.
 pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
@@ -110,7 +109,6 @@ fn print_list(
     Ok(selected.report_missing(output))
 }
 
-/// Prints everything there is to know.
 pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
@@ -146,7 +144,7 @@ fn partitions_of(topics: &[TopicView]) -> Vec<TopicPartition> {
 }
 
 impl DescribeArgs {
-    /// Whether a partition passes the filters; all must hold.
+    /// Whether a partition passes all filters.
     fn shows(&self, topic: &TopicView, partition: &PartitionView) -> bool {
         let at_min_isr = topic.min_insync_replicas.is_some_and(|least| partition.isr.len() <= least);
         let under_min_isr = topic.min_insync_replicas.is_some_and(|least| partition.isr.len() < least);
@@ -192,7 +190,7 @@ fn print_descriptions<E: std::fmt::Display>(
     let exit = selected.report_missing(output);
     let is_any_shown = topics.iter().any(|topic| !topic.partitions.is_empty());
     Ok(match (errors.is_empty(), exit) {
-        // What could not be asked may be anything: that is a failure before it is a condition.
+        // An incomplete result takes precedence over --fail-if-any.
         (false, _) => Exit::Failed,
         (true, Exit::Done) if args.fail_if_any && is_any_shown => Exit::Condition,
         (true, exit) => exit,
@@ -206,7 +204,7 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
     for (key, value) in &topic.configs {
         output.line(format_args!("  {key}={}", value.as_deref().unwrap_or_default()))?;
     }
-    // The column is there only where anyone stands in it.
+    // The ELR column is shown only if it has entries.
     let has_elr = topic.partitions.iter().any(|partition| !partition.elr.is_empty());
     let mut headings = vec![">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR"];
     headings.extend(has_elr.then_some("ELR"));

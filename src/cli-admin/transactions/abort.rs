@@ -1,4 +1,4 @@
-//! `transactions terminate` and `transactions abort`: ending what its producer does not end.
+//! `transactions terminate` and `transactions abort`: abort transactions that their producers have left open.
 
 use std::str::FromStr;
 
@@ -45,7 +45,6 @@ pub(super) struct TerminateArgs {
     connection: Connection,
 }
 
-/// Runs `terminate`.
 pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -78,7 +77,8 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
     })
 }
 
-/// Takes the id as a new producer would; that is answered when its last transaction has come to its end.
+/// Sends InitProducerId as a new producer would, which bumps the epoch. It succeeds once the open transaction is
+/// aborted.
 async fn fence(cluster: &Cluster, id: &str, transaction_timeout_ms: i32) -> anyhow::Result<()> {
     let request = |_| InitProducerIdRequest {
         transactional_id: Some(id.into()),
@@ -123,7 +123,6 @@ pub(super) struct AbortArgs {
     connection: Connection,
 }
 
-/// Where a transaction begins.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct TransactionStart {
     partition: TopicPartition,
@@ -146,7 +145,6 @@ impl FromStr for TransactionStart {
     }
 }
 
-/// Runs `abort`.
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -177,7 +175,7 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
     })
 }
 
-/// The producer whose transaction begins there.
+/// The producer whose open transaction starts at the given offset.
 async fn find(
     args: &AbortArgs,
     cluster: &Cluster,
@@ -227,7 +225,7 @@ async fn write_marker(
         producer_epoch: i16::try_from(active.producer_epoch)?,
         transaction_result: false,
         topics: vec![topic],
-        // Where no coordinator has ended anything of this producer yet, any epoch will do.
+        // If the producer has no marker in this partition yet, any coordinator epoch is accepted.
         coordinator_epoch: active.coordinator_epoch.max(0),
         ..Default::default()
     };

@@ -1,7 +1,7 @@
-//! `transactions find-hanging`: open transactions that nobody will end (KIP-664).
+//! `transactions find-hanging`: finds open transactions that no coordinator will complete (KIP-664).
 //!
-//! One hangs where it is older than any transaction may be, and its coordinator knows nothing of the partition: the
-//! producer's id belongs to no transactional id, or that one's transaction does not write there.
+//! A transaction hangs if it is older than the maximum transaction timeout and its coordinator does not track the
+//! partition: either the producer id has no transactional id, or that id's transaction does not include the partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             true => open.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&open))?,
         }
-        // Where not everybody could be asked, what looks forgotten may be known.
+        // After a failed request, a transaction that appears to hang may still be tracked.
         if !errors.is_empty() || !complete {
             return Ok(Exit::Failed);
         }
@@ -105,7 +105,7 @@ async fn selected_partitions(
     Ok((partitions, complete))
 }
 
-/// The transactions of these producers, as far as coordinators know them; and who could not be asked.
+/// The coordinators' descriptions of these producers' transactions, by producer id, and the errors of failed brokers.
 pub(super) async fn known(
     cluster: &Cluster,
     open: &[ActiveProducer],
@@ -125,7 +125,7 @@ pub(super) async fn known(
     Ok((known, errors))
 }
 
-/// Whether the coordinator will still end the transaction in this partition.
+/// Whether the coordinator will write a marker to this partition.
 pub(super) fn is_tracked(open: &ActiveProducer, known: Option<&TransactionDescription>) -> bool {
     let partitions = known.and_then(|known| known.partitions.get(&open.topic));
     partitions.is_some_and(|partitions| partitions.contains(&open.partition))

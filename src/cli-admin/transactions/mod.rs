@@ -1,4 +1,4 @@
-//! `klamm transactions`: who has transactions, which are open and where, and ending those that nobody ends.
+//! `klamm transactions`: lists and describes transactions and producers, finds hanging transactions, and aborts them.
 
 mod abort;
 mod hanging;

@@ -1,4 +1,4 @@
-//! Transactions as coordinators and partitions' leaders know them.
+//! Queries transaction state: ListTransactions, DescribeTransactions and DescribeProducers.
 
 use std::collections::BTreeMap;
 
@@ -12,65 +12,57 @@ use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 use serde::Serialize;
 
-/// So many partitions are asked about in one request.
 const PARTITIONS_PER_REQUEST: usize = 500;
 
-/// A transactional id in a list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct TransactionListing {
     pub id: String,
-    /// Kafka's word: `Ongoing`, `CompleteCommit`, …
+    /// Kafka's name for the state: `Ongoing`, `CompleteCommit`, …
     pub state: String,
     pub producer_id: i64,
     pub coordinator: i32,
 }
 
-/// Which ids are listed.
+/// The filters of ListTransactions. Empty lists match everything.
 #[derive(Debug, Clone, Default)]
 pub struct TransactionFilter {
-    /// In these states; all where there is none.
     pub states: Vec<String>,
-    /// Of these producers; all where there is none.
     pub producer_ids: Vec<i64>,
-    /// With a transaction that has been open for longer.
+    /// Only transactions that have been open for longer than this.
     pub longer_than_ms: Option<i64>,
 }
 
-/// A transactional id and its transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct TransactionDescription {
     pub id: String,
-    /// Kafka's word for its state.
     pub state: String,
     pub producer_id: i64,
     pub producer_epoch: i16,
     pub coordinator: i32,
-    /// After so long an open transaction is taken back.
+    /// An open transaction is aborted after this time.
     pub timeout_ms: i32,
-    /// When the transaction began, where one is open.
+    /// The start time of the open transaction, in milliseconds since the epoch.
     pub started: Option<i64>,
-    /// What it has written to, without the partitions that know its end already.
+    /// The partitions in the transaction that have no marker yet.
     pub partitions: BTreeMap<String, Vec<i32>>,
 }
 
-/// A producer that a partition remembers.
+/// An entry of a partition's producer state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ActiveProducer {
     pub topic: String,
     pub partition: i32,
     pub producer_id: i64,
     pub producer_epoch: i32,
-    /// The epoch of the coordinator that ended its last transaction here; -1 where none did.
+    /// The coordinator epoch of the producer's last marker in this partition; -1 if there is none.
     pub coordinator_epoch: i32,
-    /// The sequence of its last record.
     pub last_sequence: i32,
-    /// When that was written.
     pub last_timestamp: i64,
-    /// Where its open transaction begins.
+    /// The start offset of its open transaction.
     pub start_offset: Option<i64>,
 }
 
-/// Every transactional id that is wanted, from every broker; and the brokers that could not be asked.
+/// Lists the matching transactional ids of all brokers. Also returns the errors of brokers that could not be queried.
 pub async fn list(
     cluster: &Cluster,
     filter: &TransactionFilter,
@@ -102,10 +94,7 @@ pub async fn list(
     (listed, errors)
 }
 
-/// One transactional id; `None` where its coordinator does not know it.
-///
-/// # Errors
-/// Where the coordinator does not answer, or refuses.
+/// `None` if the coordinator does not know the id.
 pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<TransactionDescription>, ClientError> {
     let coordinator = Coordinator::of_transactions(cluster, id);
     let request =
@@ -131,8 +120,8 @@ pub async fn describe(cluster: &Cluster, id: &str) -> Result<Option<TransactionD
     }))
 }
 
-/// The producers that partitions remember, as their leaders, or one broker that has replicas, know them. Each may fail
-/// alone.
+/// The active producers of `partitions`, from their leaders or from `broker`. Errors of individual partitions are
+/// returned separately.
 pub async fn producers(
     cluster: &Cluster,
     partitions: &[TopicPartition],

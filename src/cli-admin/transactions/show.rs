@@ -11,7 +11,7 @@ use regex::Regex;
 
 use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter};
 
-/// Kafka's states of transactional ids.
+/// Kafka's transaction states.
 const STATES: [&str; 8] = [
     "Empty",
     "Ongoing",
@@ -63,7 +63,6 @@ fn parse_pattern(text: &str) -> Result<Regex, String> {
     Regex::new(&format!("^(?:{text})$")).map_err(|error| error.to_string())
 }
 
-/// Runs `list`.
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -109,7 +108,6 @@ pub(super) struct DescribeArgs {
     connection: Connection,
 }
 
-/// Runs `describe`.
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -131,12 +129,10 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
     })
 }
 
-/// What is said of an id that is not there.
 pub(super) fn no_such_id(id: &str) -> String {
     format!("transactional id {id} does not exist; 'klamm transactions list' shows the existing ids")
 }
 
-/// Transactional ids as a table.
 pub(super) fn described_table(described: &[TransactionDescription]) -> Table {
     let now_ms = SystemClock::new().now_ms();
     let headings =
@@ -157,7 +153,7 @@ pub(super) fn described_table(described: &[TransactionDescription]) -> Table {
     table
 }
 
-/// `3.5m`.
+/// For example `3.5m`.
 pub(super) fn print_millis(millis: i64) -> String {
     print_duration(duration_of_ms(millis))
 }
@@ -191,7 +187,6 @@ pub(super) struct ProducersArgs {
     connection: Connection,
 }
 
-/// Runs `producers`.
 pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -208,7 +203,6 @@ pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Re
     })
 }
 
-/// Producers as a table.
 pub(super) fn active_table(active: &[ActiveProducer]) -> Table {
     let now_ms = SystemClock::new().now_ms();
     let mut table = Table::new([

@@ -87,7 +87,6 @@ pub(super) struct DeleteArgs {
     connection: Connection,
 }
 
-/// Adds a user who is not there.
 pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
     args.connection.for_writing(output, async |cluster, output| {
@@ -103,7 +102,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Gives a user another password for each mechanism that there is one for.
+/// Replaces the password for each mechanism that the user has a credential for.
 pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
     args.connection.for_changing(output, async |cluster, output| {
@@ -119,7 +118,6 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
     })
 }
 
-/// Deletes users, or shows which.
 pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
         return block_on(0, async {
@@ -168,7 +166,7 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
     })
 }
 
-/// Sets one password; a request has each user once.
+/// Sets one credential, because a request may name each user only once.
 async fn set(
     cluster: &Cluster,
     user: &str,

@@ -1,4 +1,5 @@
-//! `klamm users`: who may log in to a cluster by password (SCRAM). Passwords are hashed here: the cluster never has one.
+//! `klamm users`: manages SCRAM credentials. Passwords are salted and hashed locally, and are never sent to the
+//! cluster.
 
 mod change;
 mod password;
@@ -50,10 +51,9 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
-/// The users and how often their passwords are hashed, by mechanism.
+/// The iteration count by user and mechanism.
 type Users = BTreeMap<String, BTreeMap<Hash, i32>>;
 
-/// A mechanism as an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct ScramMechanism(Hash);
 
@@ -71,7 +71,6 @@ fn name(hash: Hash) -> &'static str {
     Mechanism::Scram(hash).name()
 }
 
-/// Every user of the cluster, or of the directory.
 async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Result<Users> {
     if let Target::Dir(dir) = connection.target()? {
         let directory = Directory::open(&dir)?;
@@ -83,7 +82,7 @@ async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Resu
 
 async fn of_cluster(cluster: &Cluster) -> anyhow::Result<Users> {
     let response = cluster.any(&DescribeUserScramCredentialsRequest::default()).await?;
-    // A cluster without any says so by an error.
+    // A cluster without users responds with RESOURCE_NOT_FOUND.
     if ErrorCode::from_wire(response.error_code) != ErrorCode::ResourceNotFound {
         BrokerError::check(response.error_code, || "users".to_owned(), response.error_message.as_deref())?;
     }

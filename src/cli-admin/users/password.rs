@@ -1,5 +1,5 @@
-//! Where a new password comes from: a file, a pipe, or somebody who types it unseen. Never the command line, which
-//! others on the machine can read.
+//! Reads a new password from a file, a pipe or a prompt. It is never an argument, because other local users can see
+//! those.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::path::PathBuf;
@@ -20,7 +20,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// The password; `None` where whoever was to type it has interrupted.
+    /// `None` if the user interrupted the prompt.
     pub(super) fn read(&self, output: &mut Output) -> anyhow::Result<Option<Secret>> {
         let text = match &self.password_file {
             Some(path) => text_file::read(path)?,
@@ -53,22 +53,22 @@ impl Source {
 /// Ctrl-C, as a terminal sends it.
 const INTERRUPT: u8 = 3;
 
-/// The terminal as it was, once this is dropped.
+/// Restores the terminal settings when dropped.
 struct Restored(Termios);
 
 impl Drop for Restored {
     fn drop(&mut self) {
-        // A terminal that is gone needs nothing.
+        // The terminal may be gone.
         let _ = tcsetattr(io::stdin(), OptionalActions::Flush, &self.0);
     }
 }
 
-/// A line that does not show while it is typed.
+/// Reads a line without echo.
 fn typed(prompt: &str) -> anyhow::Result<Option<String>> {
     let before = tcgetattr(io::stdin()).context("cannot prompt for a password on this terminal")?;
     let mut unseen = before.clone();
     unseen.local_modes -= LocalModes::ECHO;
-    // An interrupt ends the line instead of the process, so that the terminal is as it was.
+    // Ctrl-C ends the line instead of the process, so that the terminal settings are restored.
     unseen.local_modes -= LocalModes::ISIG;
     unseen.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
     let restored = Restored(before);

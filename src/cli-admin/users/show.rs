@@ -41,7 +41,6 @@ pub(super) struct DescribeArgs {
     connection: Connection,
 }
 
-/// Prints the names.
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let users = of_target(&args.connection, output).await?;
@@ -55,7 +54,6 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
     })
 }
 
-/// Prints a row for each mechanism of a user.
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let mut users = of_target(&args.connection, output).await?;

@@ -1,4 +1,5 @@
-//! What has configurations: `topic:NAME`, `broker:ID`, `broker`, `group:NAME`, `client:NAME`, `user:NAME` …
+//! Entities that have a configuration: `topic:NAME`, `broker:ID`, `broker`, `group:NAME`, `client:NAME`, `user:NAME`
+//! and so on.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +8,7 @@ use klamm_types::{BrokerId, TopicName};
 
 use crate::quotas::QuotaEntity;
 
-/// The kinds, in the order in which a mistake lists them. Those without one have quotas: see [`QuotaEntity`].
+/// Entity types, in the order in which a usage error lists them. Those without a [`Kind`] are a [`QuotaEntity`].
 const KINDS: &[(&str, Option<Kind>)] = &[
     ("topic", Some(Kind::Topic)),
     ("broker", Some(Kind::Broker)),
@@ -28,34 +29,31 @@ enum Kind {
     BrokerLogger,
 }
 
-/// Which API keeps an entity's configurations.
+/// The API that manages an entity's configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigApi<'a> {
-    /// The configuration APIs, under this resource type.
+    /// DescribeConfigs and IncrementalAlterConfigs, with this resource type.
     Configs(i8),
-    /// The quota APIs.
+    /// DescribeClientQuotas and AlterClientQuotas.
     Quotas(&'a QuotaEntity),
 }
 
-/// One entity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entity {
     /// A resource of the configuration APIs.
     Resource(Resource),
-    /// A user, a client or an address.
+    /// A user, a client id or an IP address.
     Quota(QuotaEntity),
 }
 
-/// See [`Entity::Resource`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     kind: Kind,
-    /// `None`: the default of all of its kind.
+    /// `None` selects the cluster-wide default.
     name: Option<String>,
 }
 
 impl Entity {
-    /// Where its configurations are kept.
     #[must_use]
     pub fn api(&self) -> ConfigApi<'_> {
         match self {
@@ -70,13 +68,12 @@ impl Entity {
         }
     }
 
-    /// The name of a resource.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         if let Self::Resource(resource) = self { resource.name.as_deref() } else { None }
     }
 
-    /// The broker that alone can answer for it.
+    /// The broker that requests for this entity must be sent to.
     #[must_use]
     pub fn broker(&self) -> Option<BrokerId> {
         match self {
@@ -87,7 +84,6 @@ impl Entity {
         }
     }
 
-    /// The topic, if it is one.
     #[must_use]
     pub fn topic(&self) -> Option<&str> {
         match self {
@@ -105,7 +101,7 @@ impl FromStr for Entity {
             Some((word, name)) => (word, Some(name)),
             None => (text, None),
         };
-        // A user's client stands behind a slash.
+        // A client id may follow a user after a slash.
         let known = |wanted: &str| KINDS.iter().find(|(word, _)| *word == wanted).map(|(_, kind)| *kind);
         if word.split('/').next().and_then(known) == Some(None) {
             return text.parse().map(Self::Quota);
@@ -121,7 +117,7 @@ impl FromStr for Entity {
                 Ok(id) if id >= 0 => Ok(()),
                 _ => Err(format!("{id:?} is not a broker id: a number is expected")),
             },
-            // Brokers have a default for all of them.
+            // `broker` without an id is the cluster-wide default.
             (Kind::Broker, None) | (_, Some(_)) => Ok(()),
             (_, None) => Err(format!("missing name: {text}:NAME is expected")),
         }?;

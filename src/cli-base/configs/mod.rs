@@ -15,7 +15,7 @@ use serde::Serialize;
 use crate::denial::explain;
 use crate::quotas::Quotas;
 
-/// What to do with one key.
+/// A change to one configuration key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
     pub key: String,
@@ -23,7 +23,7 @@ pub struct Change {
     pub value: Option<String>,
 }
 
-/// `IncrementalAlterConfigs`' operations, by number.
+/// The operations of IncrementalAlterConfigs, with their wire values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     Set = 0,
@@ -62,36 +62,33 @@ impl std::str::FromStr for Change {
     }
 }
 
-/// One value and where it comes from.
+/// A configuration value and its source.
 #[derive(Debug, Clone, Serialize)]
 pub struct ConfigView {
     pub key: String,
-    /// The value; `None` where there is none, or it is not shown.
+    /// `None` if the key is unset or sensitive.
     pub value: Option<String>,
-    /// Kafka's name of where it comes from.
+    /// Kafka's `ConfigSource` name.
     pub source: &'static str,
-    /// Whether it can only be set before a broker starts.
+    /// Whether changing it requires a broker restart.
     pub read_only: bool,
-    /// Whether it is never shown.
     pub sensitive: bool,
-    /// Other places that set it, in the order in which they count.
+    /// The values from all sources, in order of precedence.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub synonyms: Vec<SynonymView>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub documentation: Option<String>,
 }
 
-/// One place that sets a value.
 #[derive(Debug, Clone, Serialize)]
 pub struct SynonymView {
-    /// The key it is set by.
     pub key: String,
     pub value: Option<String>,
-    /// Kafka's name of where it is set.
+    /// Kafka's `ConfigSource` name.
     pub source: &'static str,
 }
 
-/// Quotas as configurations of whoever has them.
+/// Presents quotas as configuration entries.
 #[must_use]
 pub fn views_of_quotas(quotas: Quotas) -> Vec<ConfigView> {
     let views = quotas.into_iter().map(|(key, value)| ConfigView {
@@ -129,7 +126,7 @@ pub fn views_of(result: &DescribeConfigsResult) -> impl Iterator<Item = ConfigVi
     })
 }
 
-/// Kafka's names of where values come from.
+/// Kafka's `ConfigSource` names.
 fn source_name(source: i8) -> &'static str {
     match source {
         1 => "DYNAMIC_TOPIC_CONFIG",
@@ -167,7 +164,7 @@ pub async fn alter(
         validate_only,
         ..Default::default()
     };
-    // A broker checks its own settings itself: only it knows what stands in its file.
+    // A broker validates its own configuration, because only it knows its static settings.
     let response = match entity.broker() {
         Some(broker) => cluster.send(broker, &request).await?,
         None => cluster.controller(&request).await?,

@@ -1,4 +1,5 @@
-//! Settings that another command depends on: it looks them up, and makes them for what it creates.
+//! Topic and group configurations that other commands require: looking them up, and setting them on new topics and
+//! groups.
 
 use std::time::Duration;
 
@@ -14,16 +15,16 @@ use klamm_types::BrokerId;
 use super::{Change, ConfigView, Entity, Operation, alter, views_of};
 use crate::queries;
 
-/// Brokers hear of a change within moments; so often they are asked whether they have.
+/// How often brokers are polled until they have applied a change.
 const PROPAGATION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const CREATE_TIMEOUT_MS: i32 = 30_000;
 
-/// All settings of a topic, a group or a broker.
+/// The configuration of a topic, a group or a broker.
 #[derive(Default)]
 pub struct ResourceConfigs(Vec<ConfigView>);
 
 impl ResourceConfigs {
-    /// Asks `broker`, or any.
+    /// Queries `broker`, or any broker if it is `None`.
     pub async fn of(
         cluster: &Cluster,
         (kind, name): (ConfigResourceType, &str),
@@ -47,13 +48,13 @@ impl ResourceConfigs {
         Ok(Self(all))
     }
 
-    /// Those of one of the brokers; none where it does not tell.
+    /// The configuration of one of the brokers; empty if it cannot be described.
     pub async fn of_brokers(cluster: &Cluster) -> Self {
         let Some(id) = cluster.latest().brokers.keys().next().copied() else { return Self::default() };
         Self::of(cluster, (ConfigResourceType::Broker, &id.to_string()), Some(id)).await.unwrap_or_default()
     }
 
-    /// `None` where the broker does not describe the key.
+    /// `None` if the broker does not describe the key.
     pub fn value(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|one| one.key == key)?.value.as_deref()
     }
@@ -62,13 +63,13 @@ impl ResourceConfigs {
         self.value(key).is_some_and(|own| own.eq_ignore_ascii_case(value))
     }
 
-    /// Whether somebody has chosen the value.
+    /// Whether the key is set explicitly instead of having its default.
     pub fn is_set(&self, key: &str) -> bool {
         self.0.iter().any(|one| one.key == key && one.source != "DEFAULT_CONFIG")
     }
 }
 
-/// Sets keys of a group, and waits until the brokers go by them.
+/// Sets group configurations and waits until the brokers have applied them.
 pub async fn set_for_group(cluster: &Cluster, group: &str, pairs: &[(&str, &str)]) -> anyhow::Result<()> {
     let Some(&(key, value)) = pairs.first() else { return Ok(()) };
     let entity: Entity = format!("group:{group}").parse().map_err(anyhow::Error::msg)?;
@@ -99,7 +100,7 @@ pub async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) -> Resu
     let request =
         CreateTopicsRequest { topics: vec![topic], timeout_ms: CREATE_TIMEOUT_MS, ..Default::default() };
     let response = cluster.controller(&request).await?;
-    // Commands that start together all find the topic missing.
+    // Commands that start concurrently all try to create the topic.
     for topic in response.topics.iter().filter(|one| one.error_code != ErrorCode::TopicAlreadyExists.code()) {
         BrokerError::check(topic.error_code, || format!("topic {name}"), topic.error_message.as_deref())?;
     }
@@ -107,7 +108,8 @@ pub async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) -> Resu
     Ok(())
 }
 
-/// Whether the cluster would refuse `key=true` for a topic. klamm describes keys of its own only where they are set.
+/// Whether the cluster rejects `key=true` for a topic. DescribeConfigs cannot tell, because klamm lists its own keys
+/// only if they are set.
 pub async fn is_unknown_key(cluster: &Cluster, topic: &str, key: &str) -> bool {
     let Ok(entity) = format!("topic:{topic}").parse() else { return false };
     let change = Change { key: key.to_owned(), operation: Operation::Set, value: Some("true".to_owned()) };
@@ -117,7 +119,6 @@ pub async fn is_unknown_key(cluster: &Cluster, topic: &str, key: &str) -> bool {
         .is_some_and(|error| error.code() == Some(ErrorCode::InvalidConfig))
 }
 
-/// Whether a topic exists.
 pub async fn has_topic(cluster: &Cluster, name: &str) -> Result<bool, ClientError> {
     match cluster.topic(name, false).await {
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => Ok(false),
@@ -125,7 +126,7 @@ pub async fn has_topic(cluster: &Cluster, name: &str) -> Result<bool, ClientErro
     }
 }
 
-/// Waits until every broker that answers shows a value.
+/// Waits until every reachable broker reports `value`.
 async fn await_propagation(cluster: &Cluster, resource: (ConfigResourceType, &str), key: &str, value: &str) {
     let deadline = cluster.clock().elapsed() + cluster.options().liveness_timeout;
     for &broker in cluster.latest().brokers.keys() {

@@ -1,4 +1,5 @@
-//! Whether a directory has what a command asks of it, and where that is if not: lost, on another disk, or on another broker.
+//! Checks that a log directory has the partitions a command needs, and explains missing ones: lost, in another log
+//! directory, or on another broker.
 
 use std::path::Path;
 
@@ -12,7 +13,7 @@ use super::Directory;
 use super::findings::{Finding, Severity};
 use crate::queries::{EARLIEST, LATEST};
 
-/// Refuses a partition's folder in the place of a log directory, and names the one that it is in.
+/// Fails if `dir` is a partition directory, and suggests its log directory instead.
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     let Ok(path) = dir.canonicalize() else { return Ok(()) };
     let (Some(folder), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else { return Ok(()) };
@@ -25,7 +26,7 @@ pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     bail!("{dir} is the directory of partition {}, not a log directory: use '-d {parent}'", folder.partition)
 }
 
-/// Refuses what no broker has used.
+/// Fails unless `dir` has `meta.properties` or partitions.
 pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
@@ -35,32 +36,32 @@ pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Why a partition has no folder here.
+/// Why a partition has no directory here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum AbsenceReason {
     OtherBrokers,
     OtherDirectory,
     Lost,
-    /// It has never had a record here, or is just being created or deleted.
+    /// It never had records here, or is being created or deleted.
     NotCreated,
 }
 
 impl Directory {
-    /// Reports what is missing of `partitions`: records, folders, and folders on this node's other disks.
+    /// Reports missing records and missing partition directories, including those in this node's other log directories.
     pub fn report_damage(&self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.findings_from(partition, Offset::ZERO).iter().for_each(Finding::report);
         }
     }
 
-    /// The same for a command that says by itself which partitions are not here.
+    /// Like [`Self::report_damage`], for commands that report absent partitions themselves.
     pub fn report_damage_in_logs(&self, partitions: &[TopicPartition]) {
         for partition in partitions.iter().filter(|partition| self.has_partition_dir(partition)) {
             self.report_damage(std::slice::from_ref(partition));
         }
     }
 
-    /// Reports what makes the offset at a point of `ListOffsets` wrong.
+    /// Reports damage that makes the `EARLIEST` or `LATEST` offset wrong.
     pub fn report_damage_at(&self, partition: &TopicPartition, point: i64) {
         let Ok(Some(log)) = self.log(partition) else { return };
         let damage = match point {
@@ -71,7 +72,7 @@ impl Directory {
         damage.iter().flatten().for_each(|damage| Finding::of(damage).report());
     }
 
-    /// What is missing of a partition from an offset on, as far as the ends of its segments tell.
+    /// The damage in a partition from offset `from` on, as far as the segment boundaries reveal it.
     pub(crate) fn findings_from(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
         let found = self.log(partition).and_then(|log| match log {
             Some(log) => {
@@ -89,13 +90,14 @@ impl Directory {
         });
         match found {
             Ok(found) => found,
-            // A writer has just deleted it.
+            // A writer has just deleted the partition.
             Err(_) if !self.has_partition_dir(partition) => Vec::new(),
             Err(error) => vec![Finding::new(Severity::Failure, format!("{partition}: {error:#}"))],
         }
     }
 
-    /// The same, with the corrupt batches that a broker's start may cut off, and would tell no consumer of.
+    /// Like [`Self::findings_from`], plus the corrupt batches that log recovery would truncate without notifying
+    /// consumers.
     pub(crate) fn findings_before_start(&self, partition: &TopicPartition, from: Offset) -> Vec<Finding> {
         let mut found = self.findings_from(partition, from);
         if let Ok(Some(log)) = self.log(partition) {
@@ -104,7 +106,7 @@ impl Directory {
         found
     }
 
-    /// Without its high watermark, nothing of a replica counts as committed.
+    /// Without a checkpointed high watermark, no record of a replicated partition is known to be committed.
     pub(crate) fn unknown_high_watermark(
         &self,
         partition: &TopicPartition,
@@ -124,7 +126,7 @@ impl Directory {
         (start < end).then(|| Finding::new(severity, text))
     }
 
-    /// The partitions of the topics that `is_selected` which are in this directory, or should be.
+    /// The partitions of the selected topics that are in this directory, or should be.
     pub fn own_partitions(&self, is_selected: impl Fn(&str) -> bool) -> Vec<TopicPartition> {
         let mut own: Vec<TopicPartition> =
             self.current_partition_dirs().map(|folder| folder.partition.clone()).collect();
@@ -138,10 +140,10 @@ impl Directory {
         own
     }
 
-    /// The partitions of a coordinator's topic that are here. Reports the others, and records missing at the logs' ends.
+    /// The partitions of a coordinator's internal topic that are in this directory. Reports the others, and damage at
+    /// either end of the logs.
     ///
-    /// # Errors
-    /// Where nothing says whether there is such a topic.
+    /// Fails if there is no metadata to tell whether the topic exists.
     pub(crate) fn coordinator_partitions(&self, topic: &str) -> anyhow::Result<Vec<TopicPartition>> {
         let name = TopicName::new(topic)?;
         let Some(numbers) = self.partitions_of(topic) else {
@@ -167,7 +169,7 @@ impl Directory {
         Ok(here)
     }
 
-    /// Why a partition has no folder here, and what to do.
+    /// Explains why a partition is not in this directory, with a remedy.
     pub fn absence(&self, partition: &TopicPartition) -> Finding {
         let not_here = format!("{partition} is not in {}", self.path().display());
         match self.absence_reason(partition) {
@@ -230,7 +232,7 @@ impl Directory {
         )
     }
 
-    /// Without the metadata, nothing says how many partitions a topic has.
+    /// Without the metadata log, a topic's partition count is unknown.
     pub(super) fn report_partitions_unknown(&self, topic: &str, here: &[i32]) {
         if self.meta.is_none() || (here.is_empty() && TopicName::new(topic).is_ok_and(|it| it.is_internal()))
         {
@@ -243,8 +245,8 @@ impl Directory {
         Finding::new(Severity::Warning, self.missing_metadata_message()).about(&subject).report();
     }
 
-    /// For a command that is about all of a topic: without the metadata, a number that is left out shows that
-    /// a partition is elsewhere.
+    /// For commands that need a whole topic. Without the metadata log, a gap in the partition numbers shows that a
+    /// partition is elsewhere.
     pub fn report_partitions_elsewhere(&self, topic: &str) {
         let here = self.current_partition_dirs().filter(|folder| folder.partition.topic.as_str() == topic);
         let absent = (0..).zip(here).find(|(number, folder)| folder.partition.partition != *number);
@@ -255,7 +257,8 @@ impl Directory {
         }
     }
 
-    /// Says that a list of the topics is incomplete: without a metadata log, or with one that lacks topics which have folders.
+    /// Reports that the topic list is incomplete: there is no metadata log, or it lacks topics that have partition
+    /// directories.
     pub(super) fn report_unlisted_topics(&self) -> anyhow::Result<()> {
         let Some(image) = &self.image else {
             let is_empty = self.current_partition_dirs().next().is_none();
@@ -270,7 +273,7 @@ impl Directory {
         let mut unlisted =
             self.current_partition_dirs().filter(|it| image.topic(it.partition.topic.as_str()).is_none());
         let Some(first) = unlisted.next() else { return Ok(()) };
-        // A deleted topic's folders go a moment after it, or with the next start.
+        // A deleted topic's directories are removed shortly afterwards, or at the next start.
         if self.is_metadata_damaged || (!self.reader.is_in_use()? && first.path.exists()) {
             let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
             let text = format!(
@@ -284,7 +287,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Whether a broker has run here: a directory that was only formatted has no topics, rightly.
+    /// Whether a broker has run here. A freshly formatted directory is expected to have no topics.
     fn has_served(&self) -> anyhow::Result<bool> {
         Ok(self.reader.is_clean()?
             || self.reader.is_in_use()?

@@ -1,7 +1,7 @@
-//! What a command finds missing in a directory, while it goes on to read the rest.
+//! Damage and omissions that a command finds while it continues to read a log directory.
 //!
-//! Findings belong to the process: they are said at once, each of them once, and [`with_findings`] makes the worst the exit
-//! code. So no command that reads a directory can end with 0 over damage.
+//! Findings are global to the process. Each is printed immediately and only once, and [`with_findings`] turns the most
+//! severe into the exit code, so no command that reads a directory can exit with 0 after seeing damage.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::output::Output;
 
 static REPORTED: Mutex<BTreeMap<String, Severity>> = Mutex::new(BTreeMap::new());
 
-/// What a finding makes of the exit code.
+/// How a finding affects the exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Severity {
-    /// Nothing: the result may be complete.
+    /// No effect: the result may be complete.
     Warning,
-    /// 3: records are missing.
+    /// Exit 3: records are missing.
     Damage,
-    /// 1: something that was asked for cannot be read.
+    /// Exit 1: requested data cannot be read.
     Failure,
 }
 
@@ -44,19 +44,19 @@ impl Finding {
         Self::new(severity, damage.to_string())
     }
 
-    /// The same, with what it means for the command in front.
+    /// Prefixes the text with what the finding means for the command.
     pub fn about(self, subject: &str) -> Self {
         Self { text: format!("{subject}: {}", self.text), ..self }
     }
 
-    /// Counts it as said; `false` where it was before.
+    /// Marks the finding as reported. Returns `false` if it already was.
     pub(crate) fn mark_reported(&self) -> bool {
-        // Whoever says it by other means sees to the exit code too.
+        // The caller prints it, and is responsible for the exit code too.
         let mut reported = REPORTED.lock();
         !reported.contains_key(&self.text) && reported.insert(self.text.clone(), Severity::Warning).is_none()
     }
 
-    /// Says it on stderr.
+    /// Prints the finding on stderr, unless it was already reported.
     pub fn report(&self) {
         if REPORTED.lock().insert(self.text.clone(), self.severity).is_some() {
             return;
@@ -68,7 +68,7 @@ impl Finding {
     }
 }
 
-/// What a command ends with that would have ended with `exit`.
+/// Adjusts `exit` for the most severe finding.
 pub fn with_findings(exit: Exit) -> Exit {
     match (exit, REPORTED.lock().values().max()) {
         (Exit::Done | Exit::Damage, Some(Severity::Failure)) => Exit::Failed,

@@ -1,4 +1,4 @@
-//! The age of the oldest record that a group has not read, from the files of a log directory.
+//! Computes a group's time lag from the files of a log directory.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::{Directory, PartitionReader};
 
 const READ_ONE_BYTES: usize = 4 << 10;
 
-/// What somebody at `position` has still to read, by the rules of [`klamm_client::Cluster::unread`].
+/// The first unread record at `position`, by the rules of [`klamm_client::Cluster::unread`].
 pub fn unread(directory: &Arc<Directory>, position: &Position) -> Unread {
     let first = || first_unread(directory, &position.partition, (position.offset(), position.end));
     position.unread().unwrap_or_else(|| first().unwrap_or_else(|error| Unread::Unknown(format!("{error:#}"))))
@@ -28,7 +28,7 @@ fn first_unread(
         end: Some(end),
     };
     let mut reader = PartitionReader::open(directory, assignment, READ_ONE_BYTES)?;
-    // What open transactions wrote waits too.
+    // Records of open transactions are part of the lag too.
     for is_committed_only in [true, false] {
         while let Some(pulled) = reader.read(is_committed_only)? {
             let ConsumerEvent::Data(fetched) = pulled else { continue };

@@ -1,4 +1,4 @@
-//! The cluster's metadata as a directory has it.
+//! Loads the metadata image from a directory's metadata log.
 
 use std::path::Path;
 
@@ -11,11 +11,10 @@ use klamm_storage::disk::read_small;
 use klamm_storage::reader::LogReader;
 use klamm_types::Offset;
 
-/// How much of the metadata log is read at once.
 const METADATA_READ_BYTES: usize = 1 << 20;
 
-/// The latest snapshot, and what the log has behind it. A running broker may delete the snapshot that was just
-/// found: then there is a newer one.
+/// Replays the latest snapshot and the log after it. Retries, because a running broker may replace the snapshot that
+/// was just listed.
 pub fn read_image(disk: &dyn Disk, log: &LogReader) -> anyhow::Result<Image> {
     const ATTEMPTS: usize = 3;
     let mut attempt = 1;

@@ -1,10 +1,12 @@
-//! Reading a log directory in place of a cluster (`-d`): no lock, nothing written, beside a running broker.
+//! Reads a log directory in place of a cluster (`-d`). It takes no lock and writes nothing, so it is safe next to a
+//! running broker.
 //!
-//! What brokers agreed on comes from the metadata log, what they keep from the partitions' own files. Where a
-//! directory holds no metadata log (it is not the first of its broker), the folders' names have to do. In a
-//! quorum of several, the last records of the metadata log may not be committed yet.
+//! Cluster metadata comes from the metadata log, and offsets and sizes from the partitions' files. Only a broker's
+//! first log directory has the metadata log; for the others, the names of the partition directories are used. In a
+//! quorum of several nodes, the last records of the metadata log may be uncommitted.
 //!
-//! What is damaged or elsewhere is said on stderr as it is found, and decides the exit code: see [`findings`].
+//! Damage and absent partitions are reported on stderr as they are found, and determine the exit code: see
+//! [`findings`].
 
 mod checks;
 mod findings;
@@ -38,7 +40,6 @@ use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, Repli
 use crate::quotas::{QuotaEntity, Quotas};
 use crate::topics::{PartitionView, TopicView};
 
-/// An opened log directory.
 #[derive(Debug)]
 pub struct Directory {
     reader: DirectoryReader,
@@ -46,16 +47,13 @@ pub struct Directory {
     folders: Vec<PartitionDir>,
     image: Option<Image>,
     is_metadata_damaged: bool,
-    /// By the dynamic broker settings.
+    /// Whether the dynamic broker configuration makes `compact` the default cleanup policy.
     compacts_by_default: OnceLock<bool>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
 }
 
 impl Directory {
-    /// Opens `dir` for reading.
-    ///
-    /// # Errors
-    /// Where it is no log directory, or what it holds cannot be read.
+    /// Opens `dir` for reading. Fails if it is not a log directory.
     pub fn open(dir: &Path) -> anyhow::Result<Self> {
         let disk: Arc<dyn Disk> = RealDisk::new();
         require_log_directory(dir)?;
@@ -77,7 +75,7 @@ impl Directory {
             Ok(image) => {
                 let is_blank = image.topics().iter().next().is_none();
                 directory.image = Some(image);
-                // A partition's folder is created only after its topic's record is on the disk.
+                // A partition directory is created only after its topic's record is on disk.
                 if is_blank
                     && directory.current_partition_dirs().next().is_some()
                     && log.segments()?.is_empty()
@@ -88,7 +86,7 @@ impl Directory {
                     log.damage_at_end()?
                 }
             }
-            // The partitions can still be read, by their folders.
+            // The partitions can still be found by their directories.
             Err(error) => match error.downcast_ref() {
                 Some(StorageError::Damaged(damage)) => Some((**damage).clone()),
                 _ => return Err(error),
@@ -101,25 +99,24 @@ impl Directory {
         Ok(directory)
     }
 
-    /// Where it is.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.reader.path()
     }
 
-    /// The node whose directory it is.
+    /// The node id in `meta.properties`.
     #[must_use]
     pub fn node(&self) -> Option<BrokerId> {
         self.meta.as_ref()?.node_id.map(BrokerId)
     }
 
-    /// What the cluster agreed on; `None` where the directory holds no metadata log.
+    /// `None` if the directory has no metadata log.
     #[must_use]
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()
     }
 
-    /// The log of a partition; `None` where it is not here.
+    /// `None` if the partition is not in this directory.
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
         let topic = partition.topic.as_str();
         let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
@@ -145,13 +142,14 @@ impl Directory {
         match is_compacted {
             _ if topic.is_internal() => CleanupPolicy::Compact,
             Some(true) => CleanupPolicy::Compact,
-            // A whole log directory has the cleaner's checkpoint; a copy of some folders has nothing to go by.
+            // A complete log directory has the cleaner's checkpoint; a copy of some partition directories gives no
+            // indication.
             None if self.meta.is_none() => CleanupPolicy::Unknown,
             _ => CleanupPolicy::Delete,
         }
     }
 
-    /// Says of which of `partitions` Kafka has moved records to remote storage, where nothing here reads them.
+    /// Warns about partitions whose older records Kafka has moved to remote storage, which klamm cannot read.
     pub fn warn_of_remote<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -171,8 +169,8 @@ impl Directory {
         Ok(())
     }
 
-    /// The offset that reading ends at: behind the last whole batch, or, where other brokers have replicas,
-    /// the high watermark as it was last written down.
+    /// The offset at which reading stops: the log end offset, or for a replicated partition the checkpointed high
+    /// watermark.
     pub fn end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         let end = log.log_end_offset()?;
         if !self.is_replicated(partition) {
@@ -182,10 +180,7 @@ impl Directory {
         Ok(high_watermark.min(end).max(log.log_start_offset()?))
     }
 
-    /// As [`Directory::end_offset`], for a reader that follows: with the high watermark as it is written down now.
-    ///
-    /// # Errors
-    /// Where the log or the checkpoint cannot be read.
+    /// Like [`Directory::end_offset`], but rereads the checkpoint, for readers that follow the log.
     pub fn current_end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         if !self.is_replicated(partition) {
             return Ok(log.log_end_offset()?);
@@ -202,7 +197,7 @@ impl Directory {
         self.image.as_ref()?.partition(partition.topic.as_str(), partition.partition)
     }
 
-    /// The topics there are, in order.
+    /// All topics, sorted by name.
     pub fn topics(&self) -> anyhow::Result<Vec<TopicView>> {
         self.report_unlisted_topics()?;
         match &self.image {
@@ -236,7 +231,7 @@ impl Directory {
         topics
     }
 
-    /// Without a metadata log, this node is all that is known of who has the partitions.
+    /// Without the metadata log, this node is the only known replica.
     fn topics_from_partition_dirs(&self) -> anyhow::Result<Vec<TopicView>> {
         let mut topics: Vec<TopicView> = Vec::new();
         let node: Vec<i32> = self.node().map(|node| node.0).into_iter().collect();
@@ -267,8 +262,8 @@ impl Directory {
         current.filter(|folder| folder.partition.topic.as_str() != METADATA_TOPIC)
     }
 
-    /// Adds offsets and sizes of the partitions that are here, and configurations; returns what could not be
-    /// read.
+    /// Adds configurations, and the offsets and sizes of the local partitions. Returns the errors of partitions that
+    /// could not be read.
     pub fn complete(&self, topics: &mut [TopicView]) -> Vec<anyhow::Error> {
         let mut errors = Vec::new();
         for topic in topics {
@@ -297,7 +292,7 @@ impl Directory {
         Ok(())
     }
 
-    /// The partitions of a topic; `None` where there is no such topic.
+    /// `None` if the topic does not exist.
     #[must_use]
     pub fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
         if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
@@ -308,20 +303,18 @@ impl Directory {
         if self.image.is_none() {
             self.report_partitions_unknown(topic, &here);
         } else if !here.is_empty() {
-            // A failure to look is no reason to hide the answer.
+            // A failed check must not suppress the result.
             let _ = self.report_unlisted_topics();
         }
         (!here.is_empty() && (self.image.is_none() || self.is_metadata_damaged)).then_some(here)
     }
 
-    /// The offset at a time, or at one of `ListOffsets`' names for a point.
-    ///
-    /// # Errors
-    /// Where the partition is not here, or its files cannot be read.
+    /// The offset for a timestamp, or for one of ListOffsets' special timestamps. Fails if the partition is not in this
+    /// directory.
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
         let log = log.with_context(|| self.absence(partition).text)?;
-        // The batches have the epochs too.
+        // The checkpoint is optional, because the batches carry their epochs too.
         let epochs = log.leader_epochs().unwrap_or_default();
         let end = self.end_offset(partition, &log)?;
         let known = |offset: Offset, epoch: Option<LeaderEpoch>, timestamp_ms: Option<i64>| FoundOffset {
@@ -343,7 +336,7 @@ impl Directory {
             time => log.offset_for_timestamp(time)?,
         };
         let found = found.filter(|found| found.offset < end);
-        // What is missing just before the record may have been the answer.
+        // Records that are missing just before this one may have been the correct result.
         let result = found.map_or(end, |found| found.offset);
         let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
         log.damage_from(Offset::ZERO)?
@@ -356,7 +349,7 @@ impl Directory {
         })
     }
 
-    /// The directory as a whole.
+    /// Describes the directory as DescribeLogDirs would.
     pub fn log_dir(&self) -> anyhow::Result<LogDir> {
         let space = self.reader.space()?;
         let mut replicas = Vec::new();
@@ -385,7 +378,7 @@ impl Directory {
         })
     }
 
-    /// How far a replica that is on its way in is behind the one it will replace; both may be here.
+    /// The lag of a future replica behind the current one, if that is in this directory too.
     fn future_lag(&self, folder: &PartitionDir, log: &LogReader) -> anyhow::Result<i64> {
         if folder.kind != DirKind::Future {
             return Ok(0);
@@ -396,21 +389,20 @@ impl Directory {
         }
     }
 
-    /// Who has quotas, and which.
     pub fn quotas(&self) -> anyhow::Result<Vec<(QuotaEntity, Quotas)>> {
         let set = self.metadata()?.client_quotas().iter();
         Ok(set.map(|(entity, quotas)| (QuotaEntity::new(entity.clone()), quotas.clone())).collect())
     }
 
-    /// What the cluster agreed on.
+    /// Like [`Self::image`], but a missing metadata log is an error.
     pub fn metadata(&self) -> anyhow::Result<&Image> {
         self.image.as_ref().with_context(|| self.missing_metadata_message())
     }
 
-    /// The configurations of an entity. What a broker's own file says is not in its directory.
+    /// The configuration of an entity. Static broker settings are not stored in a log directory, so they are not
+    /// included.
     ///
-    /// # Errors
-    /// Where the directory holds no metadata log, or the entity does not exist.
+    /// Fails if there is no metadata log or the entity does not exist.
     pub fn configs(&self, entity: &Entity) -> anyhow::Result<Vec<ConfigView>> {
         let image = self.metadata()?;
         let name = entity.name().unwrap_or_default();
@@ -438,7 +430,7 @@ impl Directory {
         Ok(described.into_iter().map(view_of).collect())
     }
 
-    /// A broker of which nothing is known but what was set while it ran.
+    /// The defaults with the dynamic broker configuration applied.
     fn broker_config(&self, image: &Image, broker: Option<&str>) -> anyhow::Result<BrokerConfig> {
         Ok(image.broker_config(&BrokerConfig::default(), broker.map(str::parse).transpose()?))
     }
@@ -470,16 +462,16 @@ fn view_of(described: DescribedConfig) -> ConfigView {
     }
 }
 
-/// The epoch of the batch that holds `offset`. A running broker lists an epoch with its first flush: until then
-/// the batches alone tell.
+/// The leader epoch of the batch that contains `offset`. A running broker checkpoints a new epoch only at its first
+/// flush.
 fn epoch_of_batch_at(log: &LogReader, offset: Offset) -> anyhow::Result<Option<LeaderEpoch>> {
     let bytes = match log.cursor(offset).read(1, Offset(i64::MAX)) {
-        // Whoever reads there is told.
+        // The damage is reported when those records are read.
         Err(StorageError::Damaged(_)) => None,
         read => read?,
     };
     match bytes.as_deref().map(BatchHeader::parse).transpose() {
-        // Messages of before Kafka 0.11 have no epoch.
+        // Message formats before Kafka 0.11 have no epoch.
         Err(BatchError::OldMagic { .. }) => Ok(None),
         header => Ok(header?.map(|header| header.leader_epoch)),
     }

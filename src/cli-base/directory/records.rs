@@ -1,4 +1,4 @@
-//! One partition's records as a consumer would get them, with a notice for all that is missing among them.
+//! Reads a partition's records from its files as a consumer would receive them, with a notice for each gap.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,22 +14,21 @@ use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 use super::transactions::{TxnOutcome, TxnOutcomes};
 use super::{Directory, Finding, Severity};
 
-/// One partition being read.
 pub struct PartitionReader {
     directory: Arc<Directory>,
     assignment: Assignment,
     topic: Arc<str>,
     log: LogReader,
-    /// Of the log that was opened: another id in its folder is another topic's.
+    /// The topic id when the log was opened. A different id means that the topic was recreated.
     topic_id: Option<Uuid>,
     cursor: LogCursor,
     position: i64,
     read_bytes: usize,
     outcomes: TxnOutcomes,
     stage: Stage,
-    /// To be said before anything more is read.
+    /// Delivered before any further records.
     notices: VecDeque<Finding>,
-    /// All partitions of its topic are read: so are those that a new topic of that name has besides.
+    /// All partitions of the topic are being read, so partitions added by recreating it are read too.
     is_of_whole_topic: bool,
 }
 
@@ -37,9 +36,9 @@ pub struct PartitionReader {
 enum Stage {
     Opened,
     Reading,
-    /// It has come to the log's end once, which has been checked.
+    /// The reader has reached the log end once, and the end was checked for damage.
     CaughtUp,
-    /// It waits for a new topic of the same name.
+    /// Waiting for the topic to be recreated.
     Deleted,
 }
 
@@ -72,7 +71,7 @@ impl PartitionReader {
         }
     }
 
-    /// What comes next; `None` where a reader that follows has to wait.
+    /// The next event; `None` if a following reader has to wait.
     pub fn next(&mut self, is_committed_only: bool) -> Option<ConsumerEvent> {
         let next = self.advance(is_committed_only);
         next.unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
@@ -94,7 +93,7 @@ impl PartitionReader {
             }
             let follows = self.assignment.end.is_none();
             let read = self.read(is_committed_only);
-            // Only now: what was read may be the new topic's.
+            // Checked after the read, because the data may already belong to a recreated topic.
             if (follows || !matches!(read, Ok(None))) && self.is_replaced() {
                 return self.note_deletion();
             }
@@ -102,7 +101,7 @@ impl PartitionReader {
                 Some(pulled) => return Ok(Some(pulled)),
                 None if !self.notices.is_empty() => {}
                 None if self.stage == Stage::Reading => self.check_end(),
-                // A bounded range ends where nothing more is to be seen: what an open transaction hides is not read.
+                // A bounded read ends at the last visible record: it does not wait for open transactions.
                 None => return Ok((!follows).then(|| ConsumerEvent::Ended(self.partition()))),
             }
         }
@@ -145,10 +144,7 @@ impl PartitionReader {
         }
     }
 
-    /// The next batches, or a jump; `None` at the end, for now.
-    ///
-    /// # Errors
-    /// The files cannot be read, or a batch is corrupt.
+    /// The next batches or a position change; `None` at the current end of the log.
     pub fn read(&mut self, is_committed_only: bool) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let end = match self.assignment.end {
             Some(end) => end,
@@ -165,7 +161,7 @@ impl PartitionReader {
         let bytes = match self.cursor.read(self.read_bytes, Offset(end)) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {
-                // A repair may have put another file in the place of the one that is open.
+                // A repair may have replaced the open file.
                 self.cursor.seek(Offset(self.position));
                 return self.follow_retention(end);
             }
@@ -181,7 +177,7 @@ impl PartitionReader {
         }
     }
 
-    /// Goes on behind missing records. Behind a corrupt batch that is for the user to decide.
+    /// Continues after missing records. Skipping a corrupt batch is the user's decision, so that is an error.
     fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
         if damage.kind == DamageKind::Corrupt {
@@ -194,13 +190,13 @@ impl PartitionReader {
         Ok(())
     }
 
-    /// Jumps to the log's start where retention has overtaken the reader, which has found nothing before `found`.
+    /// Moves to the log start offset if retention has overtaken the reader, which found no record before `found`.
     fn follow_retention(&mut self, found: i64) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let start = self.log.log_start_offset().map_err(unreadable)?.0;
         Ok((self.position < start).then(|| self.jump(start.min(found))))
     }
 
-    /// Jumps back where a recovery or a new leader has cut off records that were read.
+    /// Moves back if recovery or a new leader has truncated records that were already read.
     fn follow_truncation(&mut self, end: i64) -> Result<Option<ConsumerEvent>, ConsumeError> {
         if self.assignment.end.is_some() || self.position == end {
             return Ok(None);
@@ -219,7 +215,8 @@ impl PartitionReader {
         }
     }
 
-    /// The batches that may be seen, with those of their transactions that were aborted. The position moves behind them.
+    /// The batches that are visible at the isolation level, with their aborted transactions. Advances the position past
+    /// them.
     fn visible(
         &mut self,
         bytes: &Bytes,
@@ -241,7 +238,7 @@ impl PartitionReader {
             self.position = self.position.max(header.next_offset().0);
         }
         if whole < bytes.len() {
-            // The rest is read again once its transaction has ended.
+            // The rest is read again once its transaction has completed.
             self.cursor.seek(Offset(self.position));
         }
         Ok((whole > 0).then(|| Fetched {
@@ -262,12 +259,12 @@ impl PartitionReader {
         if outcome != TxnOutcome::Open || self.assignment.end.is_none() {
             return Ok(outcome);
         }
-        // The marker may lie behind the range that is read.
+        // The marker may be after the range that is being read.
         let end = self.directory.end_offset(&self.assignment.partition, &self.log).map_err(unreadable)?;
         self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
     }
 
-    /// Whether the folder is gone, or is another topic's.
+    /// Whether the partition directory is gone or belongs to a recreated topic.
     fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
@@ -288,18 +285,18 @@ impl PartitionReader {
         Ok(self.reopen()?.or_else(|| Some(ConsumerEvent::Warning(self.partition(), deleted.to_owned()))))
     }
 
-    /// Begins with the new topic, once there is one.
+    /// Starts on the recreated topic, once it exists.
     fn reopen(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
         let directory = Arc::new(Directory::open(self.directory.path()).map_err(unreadable)?);
         let assignment = Assignment { start: 0, ..self.assignment.clone() };
-        // It may be gone again.
+        // It may have been deleted again.
         let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };
         *self = Self { is_of_whole_topic: self.is_of_whole_topic, ..reader };
         Ok(Some(ConsumerEvent::TopicRecreated { partition: self.partition(), topic_id }))
     }
 
-    /// A reader of another partition of this topic, whose folder may not be there yet.
+    /// A reader for another partition of this topic, whose directory may not exist yet.
     fn waiting_for(&self, number: i32) -> Self {
         let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
         let log = LogReader::in_dir(RealDisk::new(), &self.directory.path().join(partition.to_string()));
@@ -312,7 +309,7 @@ impl PartitionReader {
     }
 }
 
-/// Tells readers whether all partitions of their topic are read.
+/// Marks the readers of topics whose partitions are all being read.
 pub fn note_whole_topics(readers: &mut [PartitionReader]) {
     for same in readers.chunk_by_mut(|one, other| one.topic == other.topic) {
         let is_whole =
@@ -321,7 +318,7 @@ pub fn note_whole_topics(readers: &mut [PartitionReader]) {
     }
 }
 
-/// Readers for the partitions that a topic which was created again has besides. Each begins once its folder is there.
+/// Readers for the additional partitions of a recreated topic. Each starts once its directory exists.
 pub fn added_readers(topic: &TopicName, readers: &[PartitionReader]) -> Vec<PartitionReader> {
     let own = || readers.iter().filter(|reader| reader.assignment.partition.topic == *topic);
     let Some(model) = own().find(|reader| reader.is_of_whole_topic && reader.stage == Stage::Opened) else {

@@ -1,4 +1,4 @@
-//! What became of the transactions in a log, found by looking ahead for their markers: no index is trusted with that.
+//! Determines the outcome of transactions by scanning ahead for their markers, without trusting the transaction index.
 
 use std::collections::{HashMap, VecDeque};
 
@@ -10,24 +10,22 @@ use klamm_types::{Offset, ProducerId};
 
 use super::{Finding, Severity};
 
-/// So much is read at once.
 const READ_BYTES: usize = 1 << 20;
 
-/// What became of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TxnOutcome {
     Open,
     Committed,
-    /// Or its marker may be among missing records: what is not known to be committed is not shown.
+    /// Also used if the marker may be among missing records: records are shown only if they are known to be committed.
     Aborted,
 }
 
-/// For each producer, what became of its batches below an offset.
+/// For each producer, the outcome of its batches below an offset.
 #[derive(Debug, Default)]
 pub(super) struct TxnOutcomes(HashMap<ProducerId, (Offset, TxnOutcome)>);
 
 impl TxnOutcomes {
-    /// What became of the transaction of a batch, as far as the log before `end` tells.
+    /// The outcome of a batch's transaction, according to the log before `end`.
     pub(super) fn of(
         &mut self,
         header: &BatchHeader,
@@ -59,7 +57,7 @@ impl TxnOutcomes {
     }
 }
 
-/// The offset of the next marker of a batch's producer, and what it says.
+/// The offset and outcome of the next marker of the batch's producer.
 fn next_marker(
     header: &BatchHeader,
     log: &LogReader,

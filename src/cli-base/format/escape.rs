@@ -1,9 +1,6 @@
 //! Backslash escapes of delimiters and format strings: `\n \r \t \0 \\ \xNN`.
 
-/// Turns escapes into the bytes they stand for; everything else is taken as it is.
-///
-/// # Errors
-/// A message that names the escape that is none.
+/// Replaces escapes with their bytes. The error names the invalid escape.
 pub fn unescape(text: &str) -> Result<Vec<u8>, String> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
@@ -20,8 +17,7 @@ pub fn unescape(text: &str) -> Result<Vec<u8>, String> {
     Ok(out)
 }
 
-/// The byte that the escape at the front of `text` (which begins with a backslash) stands for, and how long
-/// the escape is.
+/// Decodes the escape at the start of `text`, which begins with a backslash. Returns its byte and its length.
 pub(super) fn escape(text: &[u8]) -> Result<(u8, usize), String> {
     let simple = match text.get(1) {
         Some(b'n') => b'\n',

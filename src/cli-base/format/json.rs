@@ -1,9 +1,10 @@
-//! Records as JSON, one object a line, both ways.
+//! Reads and writes records as JSON, one object per line.
 //!
-//! Out: `{"topic","partition","offset","timestamp","timestamp_type","key","value","headers":[{"key","value"}]}`.
-//! Null is null; bytes that are not UTF-8 stand under the same name with `_base64` behind it. In: the same,
-//! and what kcat -J prints (`payload`, `ts`, `tstype`, headers as one flat list). A name that is neither is
-//! an error: a mistyped `"vlaue"` must not become a tombstone.
+//! Output: `{"topic","partition","offset","timestamp","timestamp_type","key","value","headers":[{"key","value"}]}`.
+//! Bytes that are not UTF-8 are written under the same name with the suffix `_base64`.
+//!
+//! Input: the same, or the output of `kcat -J` (`payload`, `ts`, `tstype`, headers as a flat array). Unknown fields are
+//! errors, so that a mistyped `"vlaue"` does not become a tombstone.
 
 use std::borrow::Cow;
 
@@ -15,7 +16,7 @@ use serde_json::{Map, Value};
 use super::output::{timestamp_type_name, write_decimal};
 use super::{InputHeader, InputRecord, RecordView};
 
-/// What other tools print beside a record and we have no use for.
+/// Fields that klamm or other tools print, and that are ignored on input.
 const IGNORED: &[&str] = &[
     "offset",
     "timestamp_type",
@@ -56,7 +57,7 @@ pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
     out.extend_from_slice(b"]}\n");
 }
 
-/// What a schema has made JSON stands there as JSON.
+/// A part that was decoded with a schema is embedded as JSON instead of as a string.
 fn write_part(name: &str, bytes: Option<&[u8]>, is_json: bool, out: &mut Vec<u8>) {
     match bytes {
         Some(json) if is_json => {
@@ -92,7 +93,7 @@ fn write_bytes(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     }
 }
 
-/// A JSON string: what needs no escape is copied in runs.
+/// Appends a JSON string. Runs of characters that need no escape are copied in bulk.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     let bytes = text.as_bytes();
@@ -116,12 +117,11 @@ pub fn write_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-/// Reads one record from one line.
 pub fn read(line: &[u8]) -> Result<InputRecord<'static>, String> {
     read_with(line, (false, false))
 }
 
-/// As [`read`]; where key or value `has_schemas` it may be any JSON, which the schema makes bytes of.
+/// Like [`read`], but a key or value that has a schema may be any JSON value.
 pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'static>, String> {
     let mut value: Value = serde_json::from_slice(line).map_err(|error| not_json(line, &error))?;
     for (name, has_schema) in [("key", has_schemas.0), ("value", has_schemas.1)] {
@@ -156,7 +156,7 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
     }
 }
 
-/// kcat -J writes bytes as they are, text or not.
+/// `kcat -J` writes binary data unescaped, which deserves its own message.
 fn not_json(line: &[u8], error: &serde_json::Error) -> String {
     match std::str::from_utf8(line) {
         Ok(_) if error.to_string().starts_with("recursion limit") => {
@@ -173,7 +173,7 @@ fn not_json(line: &[u8], error: &serde_json::Error) -> String {
 
 type Nullable = Option<Cow<'static, [u8]>>;
 
-/// The bytes under one of `names`, plain or in base64; the outer `None` where there are none.
+/// Removes the field with one of `names`, plain or base64. The outer `None` means that it is absent.
 fn bytes(object: &mut Map<String, Value>, names: &[&str]) -> Result<Option<Nullable>, String> {
     let mut found = None;
     for name in names {
@@ -234,7 +234,7 @@ fn timestamp(object: &mut Map<String, Value>) -> Result<Option<i64>, String> {
     }
 }
 
-/// A list of objects, or kcat's flat list of names and values in turn.
+/// An array of objects, or kcat's flat array of alternating names and values.
 fn headers(given: Option<Value>) -> Result<Vec<InputHeader<'static>>, String> {
     let list = match given {
         None | Some(Value::Null) => return Ok(Vec::new()),

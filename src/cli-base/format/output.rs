@@ -1,11 +1,11 @@
-//! Records out: a format string compiled once, then written record by record.
+//! Prints records with a format string that is compiled once.
 //!
-//! Verbs are kcat's, and kcl's where they do not clash: `%s %v` value, `%S %V` its length, `%R` its length as
-//! four bytes, `%k %K` key and length, `%T %d` timestamp, `%h` headers (`%h{…}` header by header), `%H` their
+//! The verbs are kcat's, plus kcl's where they do not conflict: `%s %v` value, `%S %V` its length, `%R` its length as
+//! four bytes, `%k %K` key and length, `%T %d` timestamp, `%h` headers (`%h{…}` formats each header), `%H` header
 //! count, `%t` topic, `%p` partition, `%o` offset, `%e` leader epoch, `%x %y` producer id and epoch,
-//! `%a{compression|timestamp-type|transactional-bit|control-bit}`, `%[ %| %]` log start, last stable offset
-//! and high watermark, `%i` the record's number. Braces say the encoding: `%k{hex}`, `%T{rfc3339}`; or, in jq's language, the
-//! field of a value that is JSON: `%s{.price}`.
+//! `%a{compression|timestamp-type|transactional-bit|control-bit}`, `%[ %| %]` log start offset, last stable offset and
+//! high watermark, `%i` record number. Braces select an encoding (`%k{hex}`, `%T{rfc3339}`) or a field of a JSON value
+//! in jq syntax (`%s{.price}`).
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -16,7 +16,6 @@ use super::RecordView;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, decimal, pieces};
 
-/// Why a record cannot be printed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// A value does not fit its encoding.
@@ -36,7 +35,7 @@ impl From<String> for FormatError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OutputFormat {
     steps: Vec<Step>,
-    /// What stands for null where text is printed.
+    /// Printed for a null key or value.
     null: &'static [u8],
     /// Whether control characters in records are escaped.
     is_for_terminal: bool,
@@ -46,7 +45,7 @@ pub struct OutputFormat {
 enum Step {
     Literal(Vec<u8>),
     Text(Text, TextForm),
-    /// What a query finds in the text, which is JSON.
+    /// The result of a query on JSON text.
     Field(Text, Query),
     Number(Number, NumberForm),
     Time(TimeForm),
@@ -102,16 +101,14 @@ const TRANSACTIONAL_BIT: i16 = 1 << 4;
 const CONTROL_BIT: i16 = 1 << 5;
 
 impl OutputFormat {
-    /// Compiles `format`; with `show_null` a null key or value prints as `NULL`, else as nothing.
-    ///
-    /// # Errors
-    /// A message that names the verb or the encoding that is none.
+    /// With `show_null`, a null key or value prints as `NULL` instead of nothing. The error names the unknown verb or
+    /// encoding.
     pub fn compile(format: &str, show_null: bool) -> Result<Self, String> {
         let steps = pieces(format)?.into_iter().map(Step::new).collect::<Result<_, _>>()?;
         Ok(Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false })
     }
 
-    /// The value, preceded by key and `key_delimiter` where there is one, and `delimiter`.
+    /// Prints the key and `key_delimiter` if one is given, then the value and `delimiter`.
     #[must_use]
     pub fn delimited(delimiter: &[u8], key_delimiter: Option<&[u8]>, show_null: bool) -> Self {
         let mut steps = Vec::new();
@@ -126,15 +123,15 @@ impl OutputFormat {
         Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false }
     }
 
-    /// The same format for a terminal: control characters in keys, values and headers are escaped. The format's own text,
-    /// and numbers that it asks for as bytes, stay as they are.
+    /// Escapes control characters in keys, values and headers. Literals and binary numbers of the format itself are
+    /// unchanged.
     #[must_use]
     pub fn for_terminal(self) -> Self {
         Self { is_for_terminal: true, ..self }
     }
 
-    /// Where the format is no more than a value and a delimiter: the delimiter. Nothing else of a record
-    /// need be looked at then.
+    /// Returns the delimiter if the format is only the value and a delimiter, so that the caller can skip all other
+    /// fields.
     #[must_use]
     pub fn value_only(&self) -> Option<&[u8]> {
         match self.steps.as_slice() {
@@ -145,10 +142,9 @@ impl OutputFormat {
         }
     }
 
-    /// Appends `record`, the `iteration`th, to `out`.
+    /// Appends `record`, whose number is `iteration`, to `out`.
     ///
-    /// # Errors
-    /// Where a value does not fit its encoding, or exceeds a limit of queries. What was appended before stays in `out`.
+    /// Fails if a value does not fit its encoding or exceeds a query limit. Partial output then remains in `out`.
     pub fn write(
         &self,
         record: &RecordView<'_>,
@@ -180,7 +176,7 @@ impl OutputFormat {
         Ok(())
     }
 
-    /// Everything that a producer has chosen goes through here.
+    /// All bytes that a producer controls pass through here.
     fn write_text(&self, bytes: Option<&[u8]>, form: TextForm, out: &mut Vec<u8>) -> Result<(), String> {
         let start = out.len();
         match bytes {
@@ -375,7 +371,7 @@ impl Number {
     }
 }
 
-/// -1 for null, as kcat.
+/// -1 for null, as in kcat.
 fn length(bytes: Option<&[u8]>) -> i64 {
     bytes.map_or(-1, |bytes| bytes.len() as i64)
 }
@@ -391,7 +387,7 @@ fn codec_name(attributes: i16) -> &'static str {
     }
 }
 
-/// Kafka's name of a timestamp's type; a record may have none.
+/// Kafka's name for the timestamp type, or `NoTimestampType`.
 pub(super) fn timestamp_type_name(timestamp_ms: i64, kind: TimestampType) -> &'static str {
     match kind {
         TimestampType::CreateTime if timestamp_ms < 0 => "NoTimestampType",
@@ -399,7 +395,6 @@ pub(super) fn timestamp_type_name(timestamp_ms: i64, kind: TimestampType) -> &'s
     }
 }
 
-/// A number, in decimal, for the JSON writer.
 pub fn write_decimal(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(decimal(number, &mut [0; 20]));
 }

@@ -1,4 +1,4 @@
-//! What the output side prints, the input side reads back: any bytes, in each form.
+//! Property tests: arbitrary records survive printing and parsing in every format.
 
 use std::borrow::Cow;
 
@@ -47,7 +47,6 @@ fn records() -> impl Strategy<Value = Vec<Owned>> {
     proptest::collection::vec(record, 1..8)
 }
 
-/// Reads everything back and compares.
 fn check(splitter: &Splitter, printed: &[u8], expected: &[Owned]) {
     let (mut at, mut found) = (0, 0);
     while at < printed.len() {

@@ -1,13 +1,14 @@
-//! Records on a terminal: what would act on it, instead of being shown, is escaped.
+//! Escapes record data for display on a terminal.
 //!
-//! That is every control character but tab and newline (C0, DEL and C1), and every byte that is not UTF-8. Pipes, files
-//! and `--raw` get the exact bytes, so callers ask [`Output::is_terminal`](crate::output::Output::is_terminal) first.
+//! This applies to all control characters except tab and newline (C0, DEL and C1), and to all bytes that are not UTF-8.
+//! Pipes, files and `--raw` get the exact bytes, so callers check
+//! [`Output::is_terminal`](crate::output::Output::is_terminal) first.
 
 use std::borrow::Cow;
 use std::io::Write as _;
 
-/// `bytes` with `\r` for a carriage return, and `\xNN` for each byte of anything else that must not reach a terminal.
-/// These are the escapes that delimiters and format strings take.
+/// Writes a carriage return as `\r` and other unsafe bytes as `\xNN`, the escapes that delimiters and format strings
+/// accept.
 #[must_use]
 pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
     escape(bytes, |control, out| match control {
@@ -16,7 +17,7 @@ pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
     })
 }
 
-/// The same for compact JSON, which keeps its value: JSON itself allows DEL and C1 in strings, and they become `\u00NN`.
+/// Escapes compact JSON without changing its value. JSON allows DEL and C1 in strings; they become `\u00NN`.
 #[must_use]
 pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
     escape(json, |control, out| {
@@ -25,7 +26,7 @@ pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
     })
 }
 
-/// Applies [`escape_text`] or [`escape_json`] to what `buffer` has from `start` on.
+/// Applies [`escape_text`] or [`escape_json`] to `buffer[start..]`.
 pub fn escape_from(buffer: &mut Vec<u8>, start: usize, escape: fn(&[u8]) -> Cow<'_, [u8]>) {
     if let Cow::Owned(escaped) = escape(&buffer[start..]) {
         buffer.truncate(start);

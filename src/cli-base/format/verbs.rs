@@ -1,11 +1,11 @@
-//! What format strings of both directions are made of: verbs, their encodings, literals.
+//! The parts of format strings that input and output share: verbs, encodings and literals.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 use super::escape::escape;
 
-/// How bytes are written.
+/// The encoding of a byte field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TextForm {
     Raw,
@@ -13,24 +13,23 @@ pub(super) enum TextForm {
     Base64,
     Base64Raw,
     Base64Url,
-    /// A JSON string; bytes that are not UTF-8 do not fit.
+    /// A JSON string. The bytes must be UTF-8.
     Json,
 }
 
-/// How a number is written.
+/// The encoding of a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NumberForm {
-    /// Decimal digits.
     Ascii,
-    /// Hexadecimal digits, as many as needed, or always that many.
+    /// Hexadecimal digits, optionally of a fixed width.
     Hex(Option<u8>),
-    /// Bytes, most significant first.
+    /// Big-endian, with this many bytes.
     Big(u8),
-    /// Bytes, least significant first.
+    /// Little-endian, with this many bytes.
     Little(u8),
-    /// Reading only: exactly so many decimal digits.
+    /// Input only: exactly this many decimal digits.
     Digits(u8),
-    /// Writing only: `true` and `false`.
+    /// Output only: `true` or `false`.
     Bool,
 }
 
@@ -47,7 +46,6 @@ impl TextForm {
         })
     }
 
-    /// Appends `bytes` in this form.
     pub(super) fn write(self, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Raw => out.extend_from_slice(bytes),
@@ -64,7 +62,7 @@ impl TextForm {
         Ok(())
     }
 
-    /// How long `length` bytes are in this form; `None` where that depends on them.
+    /// The encoded size of `length` bytes; `None` if it depends on their content.
     pub(super) fn encoded_length(self, length: usize) -> Option<usize> {
         match self {
             Self::Raw => Some(length),
@@ -75,7 +73,6 @@ impl TextForm {
         }
     }
 
-    /// The bytes that `text` stands for in this form.
     pub(super) fn read(self, text: &[u8]) -> Result<Vec<u8>, String> {
         match self {
             Self::Raw => Ok(text.to_vec()),
@@ -129,8 +126,8 @@ impl NumberForm {
         })
     }
 
-    /// Appends `number` in this form. What does not fit is an error: a cut length would shift all that
-    /// follows. -1 (null) fits everywhere, as all ones.
+    /// A number that does not fit is an error, because a truncated length would corrupt everything after it. -1 (null)
+    /// always fits, as all ones.
     pub(super) fn write(self, number: i64, out: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Ascii | Self::Digits(_) => {
@@ -154,7 +151,7 @@ impl NumberForm {
         Ok(())
     }
 
-    /// How many bytes this form takes when read; `None` where digits are read as far as they go.
+    /// The encoded size; `None` if the number of digits varies.
     pub(super) fn width(self) -> Option<usize> {
         match self {
             Self::Ascii | Self::Bool | Self::Hex(None) => None,
@@ -164,7 +161,7 @@ impl NumberForm {
         }
     }
 
-    /// The number that `bytes` (of [`NumberForm::width`], where there is one) say. All ones is -1.
+    /// Parses `bytes`, which have [`NumberForm::width`] if that is fixed. All ones is -1.
     pub(super) fn read(self, bytes: &[u8]) -> Result<i64, String> {
         let number = match self {
             Self::Ascii | Self::Digits(_) => text_number(bytes, 10),
@@ -194,7 +191,7 @@ fn fit(number: i64, bits: u32) -> Result<u64, String> {
     let all_ones = (1u64 << bits) - 1;
     match u64::try_from(number) {
         Err(_) if number == -1 => Ok(all_ones),
-        // The largest value is taken by -1.
+        // The largest value is reserved for -1.
         Ok(number) if number < all_ones => Ok(number),
         _ => Err(format!("{number} does not fit in {bits} bits")),
     }
@@ -212,7 +209,7 @@ fn text_number(bytes: &[u8], radix: u32) -> Option<i64> {
     i64::from_str_radix(text, radix).ok()
 }
 
-/// `number` in decimal, at the end of `buffer`.
+/// Formats `number` at the end of `buffer`.
 pub(super) fn decimal(number: i64, buffer: &mut [u8; 20]) -> &[u8] {
     let mut rest = number.unsigned_abs();
     let mut at = buffer.len();
@@ -231,7 +228,7 @@ pub(super) fn decimal(number: i64, buffer: &mut [u8; 20]) -> &[u8] {
     &buffer[at..]
 }
 
-/// A piece of a format string, not yet given a meaning.
+/// A token of a format string.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Piece<'a> {
     Literal(Vec<u8>),
@@ -239,7 +236,7 @@ pub(super) enum Piece<'a> {
     Verb(char, Option<&'a str>),
 }
 
-/// Splits a format string into literals and verbs. `%%`, `%{` and `%}` are the characters themselves.
+/// Splits a format string into literals and verbs. `%%`, `%{` and `%}` are literal characters.
 pub(super) fn pieces(format: &str) -> Result<Vec<Piece<'_>>, String> {
     let mut pieces = Vec::new();
     let mut literal = Vec::new();
@@ -285,8 +282,8 @@ pub(super) fn pieces(format: &str) -> Result<Vec<Piece<'_>>, String> {
     Ok(pieces)
 }
 
-/// The length of the braced text at the front of `text`, braces counted; inner pairs belong to it, and
-/// `%{`, `%}` and what stands in brackets do not count.
+/// The length of the braced text at the start of `text`, including the braces. Nested pairs are included; `%{`, `%}`
+/// and braces inside brackets are ignored.
 fn braces(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let (mut depth, mut brackets, mut at) = (0, 0, 0);

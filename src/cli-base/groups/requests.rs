@@ -1,4 +1,4 @@
-//! Groups as a cluster's coordinators know them.
+//! Lists and describes groups by querying their coordinators.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 
 use super::view::{GroupListing, GroupView, MemberView};
 
-/// Every group, from every broker; and the brokers that could not be asked.
+/// Lists the groups of all brokers. Also returns the errors of brokers that could not be queried.
 pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
     let (mut listed, mut errors) = (Vec::new(), Vec::new());
     let brokers: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
@@ -38,7 +38,7 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
             Err(error) => errors.push(error),
             Ok(groups) => listed.extend(groups.iter().map(|group| GroupListing {
                 group: group.group_id.to_string(),
-                // Brokers before 3.8 have no other type.
+                // Brokers before 3.8 have only classic groups.
                 kind: if group.group_type.is_empty() {
                     "classic".into()
                 } else {
@@ -51,7 +51,7 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
         }
     }
     listed.sort_by(|a, b| a.group.cmp(&b.group));
-    // Brokers before 2.6 list no states.
+    // Brokers before 2.6 do not list states.
     let stateless = listed.iter_mut().filter(|group| group.state.is_empty());
     let stateless: Vec<&mut GroupListing> = stateless.collect();
     let names: Vec<String> = stateless.iter().map(|group| group.group.clone()).collect();
@@ -68,10 +68,10 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
     (listed, errors)
 }
 
-/// So many groups are asked about at once: a coordinator answers in turn, but nobody waits for each way there and back.
+/// A coordinator responds in order, but pipelining saves a round trip per group.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// Asks about each of these; the answers stand in their order.
+/// Runs `send` for each item concurrently, and returns the results in the order of the items.
 pub async fn concurrently<T, A, F>(items: impl IntoIterator<Item = T>, send: impl Fn(T) -> F) -> Vec<A>
 where
     A: Send + 'static,
@@ -88,13 +88,13 @@ where
     while let Some(response) = running.join_next().await {
         responses.push(response);
     }
-    // A question is never called off.
+    // The tasks are never canceled.
     let mut responses: Vec<(usize, A)> = responses.into_iter().flatten().collect();
     responses.sort_by_key(|(at, _)| *at);
     responses.into_iter().map(|(_, response)| response).collect()
 }
 
-/// One group; `None` where there is none of this name.
+/// `None` if the group does not exist.
 pub async fn describe(cluster: &Cluster, name: &str) -> Result<Option<GroupView>, ClientError> {
     let group = Group::new(cluster, name);
     match describe_consumer(&group).await {
@@ -111,7 +111,7 @@ pub async fn describe(cluster: &Cluster, name: &str) -> Result<Option<GroupView>
     classic
 }
 
-/// Whether the group is of another type, or the broker knows only one.
+/// Whether the group is of another type, or the broker does not support this type.
 fn is_other_type(error: &ClientError) -> bool {
     match error {
         ClientError::Connection(ConnectionError::UnsupportedVersion { .. }) => true,
@@ -208,7 +208,7 @@ async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientErro
         }
         checked => checked?,
     }
-    // Before version 6 a group that is not there is a dead one.
+    // Before version 6, a missing group is reported as `Dead`.
     if &*found.group_state == "Dead" {
         return Ok(None);
     }
@@ -224,7 +224,7 @@ async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientErro
     }))
 }
 
-/// A share or streams group is there, though not as a classic one: Kafka and klamm say so in words alone.
+/// A share or streams group exists under this id. Kafka and klamm indicate that only in the error message.
 fn is_of_foreign_type(message: Option<&str>) -> bool {
     message.is_some_and(|message| message.contains("is not a") || message.contains("of another kind"))
 }
@@ -237,7 +237,7 @@ fn classic_member(protocol_type: &str, member: &classic::DescribedGroupMember) -
         host: member.client_host.to_string(),
         ..Default::default()
     };
-    // What other kinds of groups tell each other is theirs.
+    // The metadata of other protocol types is opaque.
     if protocol_type == "consumer" {
         view.topics = read_subscribed_topics(member.member_metadata.clone()).unwrap_or_default();
         for (topic, partition) in read_assignment(member.member_assignment.clone()).unwrap_or_default() {

@@ -1,7 +1,7 @@
-//! Groups as a directory's `__consumer_offsets` has them, without a server: what was committed, and who was in a group
-//! when its last record was written.
+//! Loads groups from a directory's `__consumer_offsets` without a broker: committed offsets, and the members as of the
+//! last record.
 //!
-//! Records count in the order of their partition; those of a transaction count from its commit on, or never.
+//! Records are applied in log order. Transactional records are applied at their commit marker, or never.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -20,15 +20,13 @@ use super::view::{GroupListing, GroupView, MemberView};
 use crate::directory::{Directory, Finding};
 
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// So much is read at once.
 pub const READ_BYTES: usize = 1 << 20;
 
-/// One group's state.
 #[derive(Debug, Default)]
 pub struct StoredGroup {
     pub offsets: BTreeMap<TopicPartition, Committed>,
     is_share: bool,
-    /// The partitions in which a share group has state.
+    /// The partitions for which a share group has state.
     pub shared: Vec<(Uuid, i32)>,
     pub share_offsets: ShareOffsets,
     pub in_flight: Vec<InFlight>,
@@ -37,33 +35,32 @@ pub struct StoredGroup {
     epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: BTreeMap<String, MemberView>,
-    /// What members have, by topic ids until all is read.
+    /// Set if the group is of a type that klamm does not coordinate.
     foreign: Option<ForeignKind>,
 }
 
-/// All groups of a directory.
 #[derive(Debug)]
 pub struct StoredGroups {
     pub directory: Arc<Directory>,
     pub groups: BTreeMap<String, StoredGroup>,
 }
 
-/// Reports the gaps and torn tails in what a group has yet to read of the topics that it subscribes to. It is to be called
-/// before a broker opens the directory: that repairs what it can, and tells no consumer.
+/// Reports gaps and torn tails in the subscribed records that a group has not yet read. Call it before a broker opens
+/// the directory, because log recovery repairs them without notifying consumers.
 pub fn report_unread_damage(dir: &Path, group: &str, subscription: &Subscription) {
     let matches = |topic: &str| subscription.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic));
-    // What is no log directory, the broker refuses or formats.
+    // If this is not a log directory, the broker rejects or formats it.
     let _ = report_unread(dir, group, |topic| subscription.topics.contains(topic) || matches(topic));
 }
 
-/// The same for topics by name.
+/// Like [`report_unread_damage`], for a list of topics.
 pub fn report_unread_damage_of(dir: &Path, group: &str, topics: &[TopicName]) -> anyhow::Result<()> {
     report_unread(dir, group, |topic| topics.iter().any(|name| name.as_str() == topic))
 }
 
 fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let directory = Directory::open(dir)?;
-    // Commits that are lost make the group read records again.
+    // Reported because lost commits make the group read records again.
     let _ = directory.coordinator_partitions(OFFSETS_TOPIC);
     let mut damaged = directory.own_partitions(is_read);
     damaged.retain(|partition| !directory.findings_before_start(partition, Offset::ZERO).is_empty());
@@ -84,7 +81,7 @@ fn report_unread(dir: &Path, group: &str, is_read: impl Fn(&str) -> bool) -> any
 }
 
 impl StoredGroups {
-    /// Reads every partition of the topic that is here.
+    /// Replays all partitions of `__consumer_offsets` in this directory.
     pub fn read(directory: Directory) -> anyhow::Result<Self> {
         let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new() };
         for partition in stored.directory.coordinator_partitions(OFFSETS_TOPIC)? {
@@ -100,7 +97,7 @@ impl StoredGroups {
         let end = self.directory.end_offset(partition, &log)?;
         let mut cursor = log.cursor(log.log_start_offset()?);
         let mut scratch = Scratch::new();
-        // What transactions hold back, by producer.
+        // The records of open transactions, by producer id.
         let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
         while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| Finding::of(&damage).report())? {
             for batch in batches(&bytes) {
@@ -229,7 +226,7 @@ impl StoredGroups {
                     topics.flat_map(|one| one.partitions.iter().map(|&number| (one.topic_id, number)));
                 let group = self.group(&key.group_id);
                 group.shared = shared.collect();
-                // Of a group that a reset has made, Kafka writes no other record.
+                // This is the only record that Kafka writes for a share group created by a reset.
                 group.is_share |= value.is_some();
             }
             _ => {}
@@ -283,7 +280,7 @@ impl StoredGroups {
 }
 
 impl StoredGroup {
-    /// Whether everything about it has been forgotten.
+    /// Whether all of its records were deleted.
     fn is_empty(&self) -> bool {
         !self.is_share
             && self.offsets.is_empty()
@@ -301,7 +298,7 @@ impl StoredGroup {
         }
     }
 
-    /// As its coordinator would have it after loading.
+    /// The state that its coordinator would report after loading.
     fn state(&self) -> &'static str {
         let has_members = match self.epoch {
             Some(_) => !self.members.is_empty(),

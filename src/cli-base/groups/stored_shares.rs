@@ -1,4 +1,4 @@
-//! How far share groups are, as a directory's `__share_group_state` has it. Locks are not written down.
+//! Loads share group progress from a directory's `__share_group_state`. Acquisition locks are not persisted.
 
 use anyhow::Context as _;
 use klamm_client::ShareOffset;
@@ -13,7 +13,7 @@ use crate::queries::LATEST;
 
 const STATE_TOPIC: &str = "__share_group_state";
 
-/// Adds to the share groups what the partitions of the topic have that are here.
+/// Adds the state in this directory to the share groups of `stored`.
 pub fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
     let StoredGroups { directory, groups } = stored;
     let mut shard = Shard::default();

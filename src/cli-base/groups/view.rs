@@ -1,4 +1,4 @@
-//! What is known of groups: facts, wherever they come from.
+//! Descriptions of groups, independent of whether they come from a cluster or a log directory.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,28 +6,25 @@ use std::time::Duration;
 use klamm_types::TopicPartition;
 use serde::{Serialize, Serializer};
 
-/// One group in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct GroupListing {
     pub group: String,
     /// `classic`, `consumer`, `share`, `streams`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Kafka's word: `Stable`, `Empty`, …
+    /// Kafka's name for the state: `Stable`, `Empty`, …
     pub state: String,
-    /// What a classic group is for; empty where its offsets were committed by nobody's member.
+    /// The protocol type of a classic group; empty if its offsets were committed without group membership.
     pub protocol_type: String,
     pub coordinator: Option<i32>,
 }
 
-/// One group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct GroupView {
     pub group: String,
     #[serde(rename = "type")]
     pub kind: &'static str,
     pub state: String,
-    /// What partitions are shared out by.
     pub assignor: String,
     pub coordinator: Option<i32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,7 +34,6 @@ pub struct GroupView {
     pub members: Vec<MemberView>,
 }
 
-/// One member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct MemberView {
     pub member: String,
@@ -46,7 +42,7 @@ pub struct MemberView {
     pub host: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rack: Option<String>,
-    /// In a group of type `consumer`: the protocol that this member speaks, and its epoch.
+    /// In a group of type `consumer`, the rebalance protocol that this member uses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -55,37 +51,37 @@ pub struct MemberView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub regex: Option<String>,
     pub assignment: BTreeMap<String, Vec<i32>>,
-    /// Where it shall get to, where it is not there yet.
+    /// The target assignment, if the member has not yet reached it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<BTreeMap<String, Vec<i32>>>,
 }
 
-/// How far a group is in one partition.
+/// A group's position in one partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Progress {
     pub group: String,
     pub topic: String,
     pub partition: i32,
-    /// What is committed; of a share group, its start offset.
+    /// The committed offset; for a share group, the start offset.
     pub current: Option<i64>,
-    /// The log's first offset; unknown where the partition is gone.
+    /// The log start offset; `None` if the partition no longer exists.
     pub start: Option<i64>,
-    /// The log's end.
     pub end: Option<i64>,
-    /// What is there and not committed. Where nothing is committed, all that is there. Of a share group, what is not finished.
+    /// Records after the committed offset, or all records if nothing is committed. For a share group, the unfinished
+    /// records.
     pub lag: Option<i64>,
-    /// Something failed, and the log's bounds may be unknown for that reason alone.
+    /// A request failed, which may be the only reason why `start` and `end` are unknown.
     #[serde(skip)]
     pub lookup_failed: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metadata: Option<String>,
-    /// The open transaction that a group waits for that has read all that is committed.
+    /// The open transaction that blocks the group at the last stable offset.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
     pub member: Option<String>,
     pub client: Option<String>,
     pub host: Option<String>,
-    /// How long the first record of the lag has waited, or why nobody knows; where that was asked for.
+    /// The time lag, or why it is unknown; `None` if it was not requested.
     #[serde(rename = "lag_seconds", serialize_with = "seconds", skip_serializing_if = "Option::is_none")]
     pub age: Option<Result<Duration, String>>,
 }
@@ -96,7 +92,7 @@ fn seconds<S: Serializer>(age: &Option<Result<Duration, String>>, to: S) -> Resu
 }
 
 impl GroupView {
-    /// Whether somebody is in it, or may be about to be.
+    /// Whether the group has members, or is rebalancing.
     pub fn is_active(&self) -> bool {
         !(self.state.eq_ignore_ascii_case("Empty") || self.state.eq_ignore_ascii_case("Dead"))
     }
@@ -105,7 +101,7 @@ impl GroupView {
         self.kind == "share"
     }
 
-    /// Who has a partition; in a share group, the first of those who have.
+    /// The member that is assigned `partition`; in a share group, the first one.
     pub fn member_of(&self, partition: &TopicPartition) -> Option<&MemberView> {
         let has = |member: &&MemberView| {
             let of_topic = member.assignment.get(partition.topic.as_str());
@@ -114,7 +110,7 @@ impl GroupView {
         self.members.iter().find(has)
     }
 
-    /// Members in a few words, for a refusal.
+    /// A short list of the members, for error messages.
     pub fn member_summary(&self) -> String {
         let name =
             |member: &MemberView| format!("{} at {}", member.client, member.host.trim_start_matches('/'));

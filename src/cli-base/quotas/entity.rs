@@ -1,34 +1,32 @@
-//! Who has quotas: `user:NAME`, `client:NAME`, one user's client `user:NAME/client:NAME`, `ip:ADDRESS`. Without a name it is
-//! the default of all that have no quota of their own: `user`, `user:NAME/client`.
+//! Quota entities: `user:NAME`, `client:NAME`, `user:NAME/client:NAME` and `ip:ADDRESS`. Omitting a name selects the
+//! default entity: `user`, `user:NAME/client`.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Kafka's types of entities, and the words for them here.
+/// Kafka's entity types and their command-line names.
 const WORDS: &[(&str, &str)] = &[("user", "user"), ("client-id", "client"), ("ip", "ip")];
 
-/// A user, a client, both together, or an address.
+/// A user, a client id, both, or an IP address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct QuotaEntity {
-    /// Kafka's type and the name, `None` for the default; sorted.
+    /// Sorted pairs of entity type and name; `None` is the default entity.
     parts: Vec<(String, Option<String>)>,
 }
 
 impl QuotaEntity {
-    /// The holder that a cluster names.
     pub fn new(parts: impl IntoIterator<Item = (String, Option<String>)>) -> Self {
         let mut parts: Vec<_> = parts.into_iter().collect();
         parts.sort();
         Self { parts }
     }
 
-    /// Kafka's types and names, `None` for the default.
     #[must_use]
     pub fn parts(&self) -> &[(String, Option<String>)] {
         &self.parts
     }
 
-    /// Whether all parts of `other` are among its own.
+    /// Whether it includes all components of `other`.
     #[must_use]
     pub fn has(&self, other: &Self) -> bool {
         other.parts.iter().all(|part| self.parts.contains(part))
@@ -39,7 +37,7 @@ impl FromStr for QuotaEntity {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        // A user's name may have anything in it; what follows the last "/client" is the client.
+        // A user name may contain any character, so the client id starts at the last "/client".
         let client =
             text.rfind("/client").filter(|at| text.starts_with("user") && ends_word(&text[at + 7..]));
         let (first, client) = match client {
@@ -71,7 +69,7 @@ fn part(text: &str) -> Result<(String, Option<String>), String> {
 
 impl fmt::Display for QuotaEntity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // "client-id" is sorted before "user", whose client it is.
+        // "client-id" sorts before "user", but is printed after it.
         for (index, (kind, name)) in self.parts.iter().rev().enumerate() {
             let word = WORDS.iter().find(|(known, _)| known == kind).map_or(kind.as_str(), |(_, word)| word);
             let separator = if index == 0 { "" } else { "/" };

@@ -10,14 +10,14 @@ use klamm_protocol::messages::alter_client_quotas_request as alter;
 use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};
 use klamm_protocol::messages::describe_client_quotas_response::EntityData;
 
-/// How a name is matched: exactly, or the default of its type.
+/// Match types of DescribeClientQuotas.
 const MATCH_EXACT: i8 = 0;
 const MATCH_DEFAULT: i8 = 1;
 
-/// Quotas by name.
+/// Limits by quota name.
 pub type Quotas = BTreeMap<String, f64>;
 
-/// Who has quotas, and which. Only those that have all parts of `holder`, where one is given.
+/// Lists entities and their quotas, optionally only those that include all components of the given entity.
 pub async fn list(
     cluster: &Cluster,
     quota_entity: Option<&QuotaEntity>,
@@ -44,7 +44,7 @@ pub async fn list(
     Ok(found)
 }
 
-/// The quotas that are set for exactly this holder.
+/// The quotas of exactly this entity.
 pub async fn of(cluster: &Cluster, quota_entity: &QuotaEntity) -> anyhow::Result<Quotas> {
     let found = list(cluster, Some(quota_entity)).await?;
     Ok(found
@@ -54,7 +54,7 @@ pub async fn of(cluster: &Cluster, quota_entity: &QuotaEntity) -> anyhow::Result
         .unwrap_or_default())
 }
 
-/// Sets quotas, and removes those without a value.
+/// Sets quotas; a value of `None` removes one.
 pub async fn change<'a>(
     cluster: &Cluster,
     quota_entity: &QuotaEntity,

@@ -1,4 +1,4 @@
-//! Questions to a registry of schemas.
+//! An HTTP client for a Confluent-compatible schema registry.
 
 use std::sync::Arc;
 
@@ -16,14 +16,13 @@ use crate::exit::usage;
 use crate::output::Output;
 use crate::queries::configs;
 
-/// Where a registry is looked for that nothing names.
+/// Used if no registry is specified.
 pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";
-/// DescribeConfigs' number of a broker.
+/// The broker resource type of DescribeConfigs.
 const BROKER: i8 = 4;
-/// What an answer may have.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-/// Where the registry is, and as whom it is asked.
+/// The schema registry's URL and credentials.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
     /// Schema registry URL; 'auto' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]
@@ -35,7 +34,7 @@ pub struct RegistryArgs {
     user: Option<String>,
 }
 
-/// What a registry says no with.
+/// An error response from the registry.
 #[derive(Debug, thiserror::Error)]
 #[error("{message} ({code})")]
 pub struct RegistryError {
@@ -43,7 +42,7 @@ pub struct RegistryError {
     message: String,
 }
 
-/// A registry to ask. It does not connect before the first question.
+/// Does not connect until the first request.
 pub struct Registry {
     url: Url,
     tls: Option<Arc<TlsClient>>,
@@ -52,12 +51,12 @@ pub struct Registry {
 }
 
 impl RegistryArgs {
-    /// Whether a registry is named, by the flag or the environment.
+    /// The URL from the flag or the environment.
     pub fn named(&self) -> Option<String> {
         self.url.clone().or_else(|| std::env::var("KLAMM_SCHEMAS").ok().filter(|url| !url.is_empty()))
     }
 
-    /// The same, where 'auto' has become what the cluster's brokers say.
+    /// Replaces `auto` with the URL that the brokers advertise.
     pub async fn resolved(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         if self.named().as_deref() != Some("auto") {
             return Ok(self.clone());
@@ -69,7 +68,8 @@ impl RegistryArgs {
         Ok(Self { url: Some(url), ..self.clone() })
     }
 
-    /// As [`Self::resolved`], for a command that needs the fields of records: where none is named, the brokers' counts.
+    /// Like [`Self::resolved`], but also uses the advertised URL if none is specified. For commands that need record
+    /// fields.
     pub async fn resolved_or_advertised(
         &self,
         connection: &Connection,
@@ -78,12 +78,12 @@ impl RegistryArgs {
         if self.named().is_some() || matches!(connection.target()?, Target::Dir(_)) {
             return self.resolved(connection, output).await;
         }
-        // Who may not read the brokers' configuration gets the default.
+        // A user who may not describe the broker configuration gets the default.
         let url = advertised_url(&connection.cluster(output).await?).await.unwrap_or_default();
         Ok(Self { url, ..self.clone() })
     }
 
-    /// The registry that is meant, [`DEFAULT_REGISTRY`] where nothing names one.
+    /// A client for the specified registry, or for [`DEFAULT_REGISTRY`].
     pub fn registry(&self, config: &ClientConfig) -> anyhow::Result<Registry> {
         let text = self.named().unwrap_or_else(|| DEFAULT_REGISTRY.to_owned());
         let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
@@ -97,7 +97,7 @@ impl RegistryArgs {
     }
 }
 
-/// Where the brokers say that their registry is.
+/// The registry URL in the brokers' configuration.
 async fn advertised_url(cluster: &Cluster) -> anyhow::Result<Option<String>> {
     for (broker, about) in &cluster.latest().brokers {
         let resource = DescribeConfigsResource {
@@ -116,7 +116,7 @@ async fn advertised_url(cluster: &Cluster) -> anyhow::Result<Option<String>> {
     Ok(None)
 }
 
-/// A registry that listens on all addresses of a broker is reached where the broker is.
+/// A registry that listens on a wildcard address is reached at its broker's host.
 fn at_host(url: &str, host: &str) -> String {
     let host = if host.contains(':') { format!("://[{host}]:") } else { format!("://{host}:") };
     url.replacen("://0.0.0.0:", &host, 1).replacen("://[::]:", &host, 1)
@@ -134,7 +134,7 @@ fn basic_authorization(text: &str) -> anyhow::Result<String> {
     Ok(format!("Basic {}", STANDARD.encode(format!("{name}:{}", password.trim_end_matches(['\r', '\n'])))))
 }
 
-/// A name as a step of a path.
+/// Encodes `name` as one segment of a URL path.
 pub fn percent_encode(name: &str) -> String {
     let mut percent_encode = String::with_capacity(name.len());
     for byte in name.bytes() {
@@ -148,7 +148,7 @@ pub fn percent_encode(name: &str) -> String {
 }
 
 impl Registry {
-    /// What the registry answers; its refusals are errors in its words.
+    /// Returns the response body. An error response becomes a [`RegistryError`].
     pub async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
         if let Some(authorization) = &self.authorization {

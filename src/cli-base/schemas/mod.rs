@@ -1,4 +1,4 @@
-//! The schema registry's client, and records that are encoded and decoded by their schemas.
+//! The schema registry client, and encoding and decoding of records with registered schemas.
 
 mod client;
 mod records;

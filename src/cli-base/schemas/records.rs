@@ -1,4 +1,4 @@
-//! Records by the schemas that they name: bytes to JSON, and JSON to bytes. Each schema is asked for once.
+//! Converts between JSON and records that use a registered schema. Each schema is fetched once.
 
 use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
@@ -13,19 +13,19 @@ use tokio::runtime::Handle;
 
 use super::client::{Registry, RegistryError, percent_encode};
 
-/// The registry's code for an id that it does not have.
+/// The registry's error code for an unknown schema id.
 const NO_SCHEMA: u64 = 40403;
 
-/// Reads records. Those that name no schema stay as they are.
+/// Decodes records to JSON. Records without a schema id are left unchanged.
 pub struct Decoder {
     registry: Registry,
     runtime: Handle,
     known: HashMap<SchemaId, Rc<Parsed>>,
-    /// What keys have begun with that is no schema.
+    /// Key prefixes that resembled a schema id but are not registered.
     unknown: HashSet<SchemaId>,
 }
 
-/// What a record is, read: nothing for a part that names no schema.
+/// A decoded record. A part without a schema id is `None`.
 #[derive(Default)]
 pub struct Decoded {
     pub key: Option<Vec<u8>>,
@@ -33,7 +33,7 @@ pub struct Decoded {
 }
 
 impl Decoded {
-    /// The record with this in the place of its bytes.
+    /// `record` with its decoded parts substituted.
     pub fn over<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
         let (key, value) = (self.key.as_deref(), self.value.as_deref());
         RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }
@@ -41,15 +41,12 @@ impl Decoded {
 }
 
 impl Decoder {
-    /// One that asks on `runtime`.
+    /// Registry requests run on `runtime`.
     pub fn new(registry: Registry, runtime: Handle) -> Self {
         Self { registry, runtime, known: HashMap::new(), unknown: HashSet::new() }
     }
 
-    /// Reads key and value.
-    ///
-    /// # Errors
-    /// Where a schema is not to be had, or the bytes are none of its records.
+    /// Fails if a schema cannot be fetched or the data does not match it.
     pub fn decode(&mut self, record: &RecordRef<'_>) -> Result<Decoded, String> {
         let header = |name: &str| {
             let named = record.headers.iter().find(|header| header.key == name.as_bytes());
@@ -67,7 +64,7 @@ impl Decoder {
         Ok(Decoded { key, value })
     }
 
-    /// Keys are often plain numbers or UUIDs, and may begin as a prefix does: those stay as they are.
+    /// Keys are often plain numbers or UUIDs that happen to start like a schema prefix. Those are left unchanged.
     fn key(
         &mut self,
         bytes: Option<&[u8]>,
@@ -99,7 +96,7 @@ impl Decoder {
         header: Option<&(SchemaId, Vec<u8>)>,
     ) -> anyhow::Result<Option<Vec<u8>>> {
         let Some(bytes) = bytes else { return Ok(None) };
-        // With a header the bytes are the data alone; the indexes of a message stand in the header.
+        // If a header has the schema id, it also has the message indexes, and the bytes are only the payload.
         let named = match header {
             Some((id, indexes)) => Some((*id, indexes.as_slice(), bytes)),
             None => prefix::split(bytes).map(|(id, rest)| (id, &[][..], rest)),
@@ -140,13 +137,13 @@ impl Decoder {
 }
 
 impl Registry {
-    /// The answer at `path`, and the schema in it, with all that it refers to.
+    /// Fetches and parses the schema at `path` with all its references. Also returns the raw response.
     async fn parsed(&self, path: &str) -> anyhow::Result<(Value, Parsed)> {
         let response = self.request("GET", path, None).await?;
         let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
         let kind = response.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
         let kind = kind.context("unknown schema type")?;
-        // Each reference after those that it needs: a schema stays open until all of its own are found.
+        // Depth-first, so that each reference is listed after those it depends on.
         let mut found: Vec<(String, String)> = Vec::new();
         let mut seen = HashSet::new();
         let mut open = vec![(None, references(&response), response.clone())];
@@ -170,7 +167,7 @@ impl Registry {
         Ok((response, parsed))
     }
 
-    /// The version that `schema` refers to: in its own context, where that has it.
+    /// Fetches a reference of `schema`, preferring the schema's own context.
     async fn referred(&self, schema: &Value, subject: &str, version: i64) -> anyhow::Result<Value> {
         let path =
             |subject: &str| format!("/subjects/{}/versions/{version}?deleted=true", percent_encode(subject));
@@ -185,7 +182,7 @@ impl Registry {
     }
 }
 
-/// Does `work` on a thread that has the stack for deeply nested schemas.
+/// Runs `work` on a thread whose stack is large enough for deeply nested schemas.
 fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
     std::thread::scope(|scope| {
         let builder = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
@@ -202,17 +199,18 @@ fn references(schema: &Value) -> Vec<(String, String, i64)> {
     all.filter_map(read).collect()
 }
 
-/// Writes values by one schema.
+/// Encodes values with one schema.
 pub struct Encoder {
     schema: Parsed,
-    /// What stands before the data: the schema's id and, for Protobuf, which message it is.
+    /// The wire format prefix: the schema id and, for Protobuf, the message indexes.
     prefix: Vec<u8>,
     message: Vec<usize>,
     validator: Option<json::Validator>,
 }
 
 impl Encoder {
-    /// One for the latest schema of `subject`, or of the version behind a `:`; of a Protobuf file `message` names the message.
+    /// `subject` is `SUBJECT` for the latest version, or `SUBJECT:VERSION`. `message` selects a message of a Protobuf
+    /// schema.
     pub async fn new(registry: &Registry, subject: &str, message: Option<&str>) -> anyhow::Result<Self> {
         let is_version = |text: &str| text == "latest" || text.parse::<i32>().is_ok();
         let (subject, version) = match subject.rsplit_once(':') {
@@ -236,7 +234,7 @@ impl Encoder {
         Ok(Self { validator: on_deep_stack(|| schema.validator())??, schema, prefix, message: indexes })
     }
 
-    /// The bytes of a record whose JSON is `text`.
+    /// Encodes the JSON value `text`.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         let value: Value = serde_json::from_slice(text).map_err(|error| format!("not JSON: {error}"))?;
         let data = match &self.schema {

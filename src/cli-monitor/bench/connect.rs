@@ -1,5 +1,5 @@
-//! `klamm bench connect`: how many clients a second come in. Each connection is opened as any client opens one: TCP, TLS,
-//! ApiVersions, login, as far as the properties say; then it is closed.
+//! `klamm bench connect`: measures connections per second. Each connection goes through TCP, TLS, ApiVersions and SASL,
+//! as the client properties require, and is then closed.
 
 use std::time::{Duration, Instant};
 
@@ -21,7 +21,6 @@ pub struct Args {
     pub(super) shared: CommonArgs,
 }
 
-/// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let timeout = args.shared.timeout;
@@ -32,7 +31,6 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     drive("connect", &args.shared, duration, workers, output)
 }
 
-/// Comes and goes.
 struct Connector {
     target: PartitionLeader,
     timeout: Duration,

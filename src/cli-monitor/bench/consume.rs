@@ -1,5 +1,4 @@
-//! `klamm bench consume`: fetch as fast as the broker sends, look only at what tells the next offset, and
-//! throw the rest away.
+//! `klamm bench consume`: fetches as fast as possible, and reads only the batch headers to find the next offset.
 
 use std::time::{Duration, Instant};
 
@@ -19,9 +18,9 @@ use super::setup::{COMMITTED, EARLIEST, LATEST, PartitionLeader, UNCOMMITTED, of
 use super::template::set_correlation_id;
 use super::wire::{Wire, decode, encode};
 
-/// The highest version of Fetch that names topics instead of counting on their ids.
+/// The last Fetch version that uses topic names instead of topic ids.
 const FETCH_VERSION_MAX: i16 = 12;
-/// A fetch offset that is looked for in the encoded request, so that it can be patched there.
+/// A placeholder fetch offset, used to locate the field in the encoded request.
 const OFFSET_MARK: i64 = 0x0123_4567_89ab_cdef;
 
 /// Measure fetch throughput.
@@ -66,7 +65,6 @@ pub struct Args {
     committed: bool,
 }
 
-/// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
@@ -78,7 +76,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     };
     let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     for index in 0..connections {
-        // With more connections than partitions, several read the same one.
+        // With more connections than partitions, several connections read the same partition.
         let own: Vec<&PartitionLeader> = match targets.len() > connections {
             true => targets.iter().skip(index).step_by(connections).collect(),
             false => vec![&targets[index % targets.len()]],
@@ -102,20 +100,16 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     drive("consume", &args.shared, duration, workers, output)
 }
 
-/// What a fetch asks for.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Bytes of the partition at most.
     pub max_bytes: i32,
-    /// Bytes that the broker waits for.
     pub min_bytes: i32,
-    /// How long it waits for them.
     pub max_wait_ms: i32,
     /// [`UNCOMMITTED`] or [`COMMITTED`].
     pub isolation_level: i8,
 }
 
-/// A fetch request for one partition, encoded beforehand.
+/// A pre-encoded Fetch request for one partition.
 #[derive(Debug)]
 pub struct FetchTemplate {
     frame: Vec<u8>,
@@ -123,12 +117,12 @@ pub struct FetchTemplate {
     version: i16,
     about: String,
     next_correlation_id: i32,
-    /// Frames are read into this again and again: fresh memory would cost more than reading.
+    /// Reused for every response, because allocating would cost more than reading.
     buffer: BytesMut,
 }
 
 impl FetchTemplate {
-    /// Encodes it in the highest version that both sides know.
+    /// Encodes the request in the highest version that both sides support.
     pub fn new(wire: &Wire, target: &PartitionLeader, limits: &Limits) -> anyhow::Result<Self> {
         let version = wire.version::<FetchRequest>(FETCH_VERSION_MAX)?;
         let request = FetchRequest {
@@ -158,10 +152,7 @@ impl FetchTemplate {
         Ok(Self { frame, offset_at, version, about, next_correlation_id: 0, buffer: BytesMut::new() })
     }
 
-    /// Fetches from `offset` on and gives the records to `look`.
-    ///
-    /// # Errors
-    /// Where the broker refuses or breaks off, or what `look` finds.
+    /// Fetches from `offset` and passes the records to `inspect`.
     pub fn fetch<T>(
         &mut self,
         wire: &mut Wire,
@@ -176,7 +167,7 @@ impl FetchTemplate {
         let size = wire.read_frame(&mut self.buffer)?;
         let whole = std::mem::take(&mut self.buffer).freeze();
         let found = self.read_response(whole.slice(..size), id, inspect);
-        // Nothing else holds the memory any more.
+        // No other reference remains, so the buffer can be reclaimed.
         self.buffer = whole.try_into_mut().unwrap_or_default();
         found
     }
@@ -199,7 +190,7 @@ impl FetchTemplate {
     }
 }
 
-/// One partition that a lane reads.
+/// One partition that a worker reads.
 struct Source {
     wire: usize,
     fetch: FetchTemplate,
@@ -208,13 +199,13 @@ struct Source {
     next: i64,
 }
 
-/// One connection (or one for each leader of its partitions) that reads them in turn.
+/// Reads its partitions in turn, over one connection per leader.
 struct Reader {
     wires: Vec<(Address, Wire)>,
     sources: Vec<Source>,
     verify: bool,
     repeat: bool,
-    /// Of all lanes together.
+    /// The limit for all workers together.
     records_max: u64,
 }
 
@@ -268,7 +259,6 @@ impl Worker for Reader {
     }
 }
 
-/// What a fetch brought.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct FetchTotals {
     records: u64,
@@ -276,7 +266,7 @@ struct FetchTotals {
     next_offset: Option<i64>,
 }
 
-/// Steps over the whole batches of a fetch; a broker may cut the last one off.
+/// Counts the complete batches of a response. The broker may truncate the last one.
 fn scan_batches(mut records: &[u8], verify: bool) -> anyhow::Result<FetchTotals> {
     let mut totals = FetchTotals::default();
     while records.len() >= BATCH_HEADER_SIZE {

@@ -1,6 +1,7 @@
-//! `klamm bench latency`: how long an answer takes. At a fixed rate the schedule is open: requests leave when
-//! they are due, whether earlier ones are answered or not, and time runs from when a request was due. A
-//! closed loop would hide a stall behind the requests that it kept from being sent.
+//! `klamm bench latency`: measures produce latency.
+//!
+//! With `--rate` the load is open-loop: requests are sent when they are due, regardless of outstanding responses, and
+//! latency is measured from the due time. A closed loop would hide stalls (coordinated omission).
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,11 +22,11 @@ use super::template::{next_sequence, seal, set_correlation_id};
 use super::wire::Wire;
 use super::{CommonArgs, at_least_one};
 
-/// Stamps are looked for in the encoded batch, so that they can be patched there.
+/// Size of the send time that `--end-to-end` writes at the start of a value.
 const STAMP_BYTES: usize = 8;
-/// The least that a value must hold for `--end-to-end`.
+/// The minimum value size for `--end-to-end`.
 const STAMPED_VALUE_BYTES_MIN: u64 = STAMP_BYTES as u64;
-/// How long readers wait for what was acknowledged.
+/// How long consumers wait for acknowledged records.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Measure produce latency, one request at a time or at a fixed rate.
@@ -72,7 +73,6 @@ fn parse_nonzero_acks(text: &str) -> Result<i16, String> {
     }
 }
 
-/// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     if args.end_to_end && args.record_size.0 < STAMPED_VALUE_BYTES_MIN {
         return Err(klamm_cli_base::exit::usage(format!(
@@ -85,7 +85,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let mut workers: Vec<Box<dyn Worker>> = Vec::new();
     let mut acknowledged = Vec::new();
     for target in &targets {
-        // Readers begin at the end, so before the first batch is sent.
+        // Consumers start at the log end, so they are prepared before the first batch is sent.
         let count = Arc::new(Arrivals::default());
         if args.end_to_end && acknowledged.len() < connections {
             let timeout = args.shared.timeout;
@@ -114,7 +114,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     Ok(report)
 }
 
-/// A sender for each partition: together `rate` single records a second, each with its time since `origin` in front.
+/// One sender per partition. Together they send `rate` single records per second, each starting with its send time
+/// relative to `origin`.
 pub(super) fn stamping_senders(
     shared: &CommonArgs,
     targets: &[PartitionLeader],
@@ -138,34 +139,34 @@ pub(super) fn stamping_senders(
     targets.iter().enumerate().map(sender).collect()
 }
 
-/// What writers tell the reader of their partition.
+/// State that a partition's producers share with its consumer.
 #[derive(Debug, Default)]
 struct Arrivals {
     acknowledged: AtomicU64,
-    /// Writers that may still send.
+    /// Producers that are still running.
     writers: AtomicU64,
-    /// How long a batch is and where its stamp stands; 0 until the first writer is prepared.
+    /// The batch size and the position of its send time; 0 until the first producer is prepared.
     batch_bytes: AtomicU64,
     stamp_at: AtomicU64,
 }
 
-/// When the requests of a lane are due.
+/// A worker's send schedule.
 #[derive(Debug, Clone, Copy)]
 struct Pace {
     interval: Duration,
-    /// So that the lanes do not send at the same instants.
+    /// Staggers the workers, so that they do not all send at the same instant.
     phase: Duration,
 }
 
 impl Pace {
-    /// Of one of so many lanes that send at `rate` together.
+    /// The schedule of worker `index` out of `workers`, which together send at `rate`.
     fn of(index: usize, workers: usize, rate: usize) -> Self {
         let interval = Duration::from_secs_f64(workers as f64 / rate as f64);
         Self { interval, phase: interval.mul_f64(index as f64 / workers as f64) }
     }
 }
 
-/// One connection that sends on schedule, or when it is answered.
+/// One connection that sends on a schedule, or else after each response.
 struct Sender {
     prepared: Prepared,
     pace: Option<Pace>,
@@ -193,7 +194,7 @@ impl Sender {
         };
         let prepared = Prepared::new(&spec, target, args.shared.timeout)?;
         let template = &prepared.template;
-        // The last value ends one byte before the batch does: no headers follow it but their count.
+        // Only the one-byte header count follows the last value.
         let stamp_at = template.batch_bytes - 1 - spec.value_bytes;
         if args.end_to_end {
             arrivals.batch_bytes.store(template.batch_bytes as u64, Ordering::SeqCst);
@@ -231,7 +232,7 @@ impl Sender {
             if in_flight.is_empty() && plan.is_over(due.max(Instant::now())) {
                 return Ok(Measurements { latency, end_to_end: None });
             }
-            // Where nothing more will be due, reading itself waits, up to the socket's timeout.
+            // If no more requests are due, block in the read, up to the socket timeout.
             let more_is_due = self.pace.is_some() && !plan.is_over(due);
             let wait = due.saturating_duration_since(Instant::now());
             if more_is_due && !self.prepared.wire.wait_readable(wait)? {
@@ -251,7 +252,7 @@ impl Sender {
         }
     }
 
-    /// On schedule everything that is due by now; without one the next request, when the last is answered.
+    /// With a schedule, sends every request that is due. Without one, sends the next request if none is in flight.
     fn send_what_is_due(
         &mut self,
         plan: &Plan,
@@ -277,7 +278,7 @@ impl Sender {
 
 impl Worker for Sender {
     fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements> {
-        // Without this the kernel may wake a schedule 50 µs late.
+        // The default timer slack may delay a wakeup by 50 µs.
         let _ = nix::sys::prctl::set_timerslack(1);
         let taken = self.work(plan, meter);
         self.arrivals.writers.fetch_sub(1, Ordering::SeqCst);
@@ -285,7 +286,7 @@ impl Worker for Sender {
     }
 }
 
-/// One connection that waits at a partition's end for stamped batches.
+/// One connection that waits at the log end for stamped batches.
 struct Tail {
     wire: Wire,
     fetch: FetchTemplate,
@@ -337,7 +338,7 @@ impl Worker for Tail {
     }
 }
 
-/// The stamps of the batches that are ours, by their length; `next` moves behind what was read.
+/// Extracts the send times of this benchmark's batches, which are recognized by their size, and advances `next`.
 fn stamps(
     mut records: &[u8],
     batch_bytes: usize,

@@ -1,9 +1,10 @@
-//! `klamm bench`: what a broker can do, measured from outside. Batches are encoded before the clock runs, one
-//! thread drives one blocking socket, and what is sent again is patched in place: so that the broker is what
-//! is measured, and any Kafka can be measured alike.
+//! `klamm bench`: benchmarks any Kafka broker from the outside.
 //!
-//! `run.rs` drives prepared lanes and takes the time; `produce.rs`, `consume.rs`, `latency.rs`, `transactions.rs`, `share.rs`
-//! and `connect.rs` are the lanes; `wire.rs` is the socket, `template.rs` the request encoded beforehand, `report.rs` what is printed.
+//! The load generator does as little as possible, so that the broker is what is measured: batches are encoded before
+//! the run, each thread drives one blocking socket, and repeated requests are patched in place.
+//!
+//! `run` drives the workers and measures. `produce`, `consume`, `latency`, `transactions`, `share` and `connect` define
+//! the workers. `wire` is the socket, `template` the pre-encoded request, and `report` the output.
 
 mod connect;
 mod consume;
@@ -29,7 +30,7 @@ use klamm_cli_base::output::Output;
 use klamm_types::{ByteSize, parse_duration};
 use report::Report;
 
-/// How long a run takes that nothing else ends.
+/// The duration of a run that has no other limit.
 const DURATION_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Benchmark a broker: throughput, latency, CPU time and memory.
@@ -58,7 +59,7 @@ enum Bench {
     Connect(connect::Args),
 }
 
-/// What they share.
+/// Arguments shared by all benchmarks.
 #[derive(Debug, Clone, clap::Args)]
 struct CommonArgs {
     /// Existing topics; connections are distributed over all their partitions
@@ -118,7 +119,6 @@ impl CommonArgs {
     }
 }
 
-/// Runs the one that was asked for.
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let shared = args.bench.shared();
     let json = shared.json;

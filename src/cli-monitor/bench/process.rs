@@ -1,28 +1,22 @@
-//! What a process has used, read from `/proc/PID`: processor time and resident memory. This is how `bench`
-//! looks at a broker from outside, whatever it is written in.
+//! Reads a process's CPU time and resident memory from `/proc/PID`, which works for a broker in any language.
 
 use std::fs;
 
 use anyhow::{Context, bail};
 
-/// What Linux counts processor time in where user space can see it (`USER_HZ`).
+/// `USER_HZ`, the unit of CPU times in `/proc`.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// One look at a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Sample {
-    /// User and system time of all its threads, the ended ones included.
+    /// User and system time of all threads, including those that have exited.
     pub cpu_ms: u64,
-    /// Memory that is resident now.
     pub resident_bytes: u64,
-    /// The most that ever was.
+    /// The peak resident size.
     pub resident_bytes_max: u64,
 }
 
-/// Looks at process `pid` now.
-///
-/// # Errors
-/// Where there is no such process, or `/proc` is not what Linux has there.
+/// Fails if the process does not exist.
 pub fn sample(pid: u32) -> anyhow::Result<Sample> {
     let read = |file: &str| {
         fs::read_to_string(format!("/proc/{pid}/{file}")).with_context(|| format!("process {pid} (--pid)"))
@@ -36,7 +30,7 @@ pub fn sample(pid: u32) -> anyhow::Result<Sample> {
     })
 }
 
-/// Fields 14 and 15 of `stat`. The second field is the program's name in parentheses and may hold anything.
+/// Sums fields 14 and 15 of `stat`. The second field is the program name in parentheses, and may contain any character.
 fn cpu_ms(stat: &str) -> Option<u64> {
     let behind_name = &stat[stat.rfind(')')? + 1..];
     let mut fields = behind_name.split_ascii_whitespace().skip(11);
@@ -45,7 +39,7 @@ fn cpu_ms(stat: &str) -> Option<u64> {
     Some((user + system) * 1_000 / TICKS_PER_SECOND)
 }
 
-/// `VmRSS:     1234 kB`; 0 where the line is missing, as it is for kernel threads.
+/// Parses `VmRSS:     1234 kB`. Returns 0 if the line is missing, as it is for kernel threads.
 fn status_bytes(status: &str, name: &str) -> u64 {
     let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
     line.trim().trim_end_matches(" kB").parse::<u64>().map_or(0, |kib| kib * 1_024)

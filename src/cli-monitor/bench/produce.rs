@@ -1,4 +1,4 @@
-//! `klamm bench produce`: the same batch, over and over, `--depth` requests under way on each connection.
+//! `klamm bench produce`: sends the same batch repeatedly, with `--depth` requests in flight on each connection.
 
 use std::time::{Duration, Instant};
 
@@ -19,11 +19,11 @@ use super::template::{ProducerPatch, Template, next_sequence, set_correlation_id
 use super::wire::{Wire, decode, encode, frame_size};
 use super::{CommonArgs, at_least_one};
 
-/// The highest version of Produce that names topics instead of counting on their ids.
+/// The last Produce version that uses topic names instead of topic ids.
 const PRODUCE_VERSION_MAX: i16 = 12;
-/// How long a transaction may take that a generator has left behind.
+/// Limits how long a transaction stays open after an interrupted benchmark.
 const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
-/// From here on Produce's headers and bodies are of the flexible kind.
+/// The first flexible version of Produce.
 const PRODUCE_FLEXIBLE_FROM: i16 = 9;
 
 /// Measure produce throughput.
@@ -83,7 +83,6 @@ fn parse_codec(text: &str) -> Result<Codec, String> {
     Codec::from_name(text).ok_or_else(|| "none, gzip, snappy, lz4 or zstd is expected".to_owned())
 }
 
-/// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
@@ -91,7 +90,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     for index in 0..connections {
         let target = &targets[index % targets.len()];
         let quota = args.records.map(|records| {
-            // The first lanes take what does not divide evenly.
+            // The first workers take the remainder.
             let requests = records.div_ceil(args.batch as u64);
             requests / connections as u64 + u64::from((index as u64) < requests % connections as u64)
         });
@@ -104,39 +103,32 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     drive("produce", &args.shared, duration, workers, output)
 }
 
-/// What every writer of batches is made from.
 #[derive(Debug, Clone, Copy)]
 pub struct BatchSpec {
-    /// Records in a batch.
     pub records: usize,
-    /// Bytes in a key; 0 is no key.
+    /// 0 means no key.
     pub key_bytes: usize,
     pub value_bytes: usize,
     pub codec: Codec,
     /// 0, 1 or -1.
     pub acks: i16,
-    /// Whether the producer has an id.
     pub idempotent: bool,
 }
 
-/// A connection with its request encoded for one partition.
+/// A connection and its pre-encoded Produce request for one partition.
 #[derive(Debug)]
 pub struct Prepared {
     pub wire: Wire,
     pub template: Template,
-    /// Who writes the next batch.
+    /// The producer id, epoch and sequence of the next batch.
     pub producer: ProducerState,
     /// Present for an idempotent producer.
     pub patch: Option<ProducerPatch>,
-    /// How to read the answers.
     pub responses: ResponseReader,
 }
 
 impl Prepared {
-    /// Connects to the partition's leader and encodes the batch.
-    ///
-    /// # Errors
-    /// Where the broker cannot be reached, or is too old.
+    /// Connects to the partition leader and encodes the batch.
     pub fn new(spec: &BatchSpec, target: &PartitionLeader, timeout: Duration) -> anyhow::Result<Self> {
         let mut wire = target.connect(timeout)?;
         let producer =
@@ -144,7 +136,7 @@ impl Prepared {
         Self::by(producer, None, spec, target, wire)
     }
 
-    /// Encodes the batch of a producer that is known already, in a transaction or not.
+    /// Encodes the batch for an initialized producer, which may be transactional.
     pub fn by(
         producer: ProducerState,
         transactional_id: Option<&str>,
@@ -162,7 +154,7 @@ impl Prepared {
     }
 }
 
-/// Asks for a producer id, or takes that of a transactional id. A broker that has just started may need a moment.
+/// Sends InitProducerId. Retries, because a broker that has just started may not be ready.
 pub fn producer_state(
     wire: &mut Wire,
     transactional_id: Option<&str>,
@@ -190,7 +182,7 @@ pub fn producer_state(
     }
 }
 
-/// A batch of random text: what compresses like text compresses.
+/// A batch of random letters, which compresses roughly like text.
 fn batch(spec: &BatchSpec, producer: ProducerState) -> anyhow::Result<Bytes> {
     let mut random = 0x9e37_79b9_7f4a_7c15u64;
     let mut text = |length: usize| -> Vec<u8> {
@@ -230,7 +222,7 @@ fn request(spec: &BatchSpec, target: &PartitionLeader, batch_bytes: usize) -> Pr
     }
 }
 
-/// The encoded pieces with the batch in their one gap.
+/// Builds the template by inserting `batch` into the single gap of the encoded request.
 fn around(pieces: &[EncodedPiece], batch: &[u8], records: usize) -> anyhow::Result<Template> {
     let mut before = Vec::new();
     let mut after = Vec::new();
@@ -246,8 +238,7 @@ fn around(pieces: &[EncodedPiece], batch: &[u8], records: usize) -> anyhow::Resu
     Ok(Template::new(&before, batch, &after, u32::try_from(records).context("too many records in a batch")?))
 }
 
-/// Reads the answers to requests that hold one partition: all that differs between good ones stands at
-/// known places.
+/// Reads single-partition Produce responses. A successful one is recognized from fixed positions, without decoding it.
 #[derive(Debug)]
 pub struct ResponseReader {
     version: i16,
@@ -271,7 +262,7 @@ impl ResponseReader {
         Self { version, about, error_at, buffer: vec![0; 64 << 10], filled: 0, taken: 0 }
     }
 
-    /// Reads what is there, at least one byte.
+    /// Reads the available bytes, blocking for at least one.
     pub fn fill(&mut self, wire: &mut Wire) -> anyhow::Result<()> {
         self.buffer.copy_within(self.taken..self.filled, 0);
         self.filled -= self.taken;
@@ -283,7 +274,7 @@ impl ResponseReader {
         Ok(())
     }
 
-    /// Takes the next whole answer, which must be a good one to request `correlation_id`.
+    /// Consumes the next response if it is complete. It must be a successful response to `correlation_id`.
     pub fn next(&mut self, correlation_id: i32) -> anyhow::Result<Option<()>> {
         let rest = &self.buffer[self.taken..self.filled];
         let Some((size, rest)) = rest.split_first_chunk::<4>() else { return Ok(None) };
@@ -297,10 +288,7 @@ impl ResponseReader {
         self.decode_error(Bytes::copy_from_slice(response), correlation_id).map(|()| None)
     }
 
-    /// Waits for the answer to request `correlation_id`, the only one under way.
-    ///
-    /// # Errors
-    /// Where the socket breaks, or it is not a good one.
+    /// Waits for a successful response to `correlation_id`, the only request in flight.
     pub fn wait(&mut self, wire: &mut Wire, correlation_id: i32) -> anyhow::Result<()> {
         while self.next(correlation_id)?.is_none() {
             self.fill(wire)?;
@@ -308,7 +296,7 @@ impl ResponseReader {
         Ok(())
     }
 
-    /// Says in words what an answer refuses.
+    /// Decodes a response that failed the fast check, and returns its error.
     fn decode_error(&self, response: Bytes, correlation_id: i32) -> anyhow::Result<()> {
         let response = decode::<ProduceRequest>(response, self.version, correlation_id)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
@@ -319,7 +307,7 @@ impl ResponseReader {
     }
 }
 
-/// One connection that sends as fast as it is answered.
+/// One connection that keeps `depth` requests in flight.
 struct Writer {
     prepared: Prepared,
     acks: i16,
@@ -342,11 +330,11 @@ impl Writer {
     }
 }
 
-/// `depth` copies of the frame in one piece of memory, so that several requests leave in one write.
+/// `depth` contiguous copies of the frame, so that several requests can be sent in one write.
 struct Ring {
     frames: Vec<u8>,
     sent_at: Vec<Instant>,
-    /// Requests ever sent and ever answered: their difference is under way.
+    /// Running totals. Their difference is the number of requests in flight.
     sent: u64,
     acknowledged: u64,
 }
@@ -393,7 +381,7 @@ impl Worker for Writer {
 }
 
 impl Writer {
-    /// Sends until `depth` requests are under way or the quota is used up, in as few writes as the ring allows.
+    /// Sends until `depth` requests are in flight or the quota is reached, in as few writes as the ring allows.
     fn fill(&mut self, ring: &mut Ring, now: Instant) -> anyhow::Result<()> {
         let depth = self.depth as u64;
         let size = self.prepared.template.frame.len();

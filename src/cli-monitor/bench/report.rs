@@ -1,4 +1,4 @@
-//! What a run measured, and how it is printed: lines for people, one object for programs.
+//! The results of a run, printed as text or as one JSON object.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use serde::Serialize;
 
 use super::process::{self, Sample};
 
-/// Latencies in nanoseconds, three digits, up to a quarter of an hour.
+/// A histogram of latencies in nanoseconds, with three significant digits, up to 15 minutes.
 pub fn histogram() -> anyhow::Result<Histogram<u64>> {
     Ok(Histogram::new_with_bounds(1, 900_000_000_000, 3)?)
 }
 
-/// Watches processes from the start of the measurement to its end.
+/// Samples processes at the start and the end of the measurement.
 #[derive(Debug)]
 pub struct Watch {
     before: Vec<(u32, Sample)>,
 }
 
 impl Watch {
-    /// Looks at the processes `pids`, and at this one.
+    /// Samples the processes `pids` and this process.
     pub fn start(pids: &[u32]) -> anyhow::Result<Self> {
         let own = std::process::id();
         let before = pids
@@ -32,10 +32,8 @@ impl Watch {
         Ok(Self { before })
     }
 
-    /// What each has used since; the last is this process.
-    ///
-    /// # Errors
-    /// Where one has gone: then the measurement means nothing.
+    /// The resource usage of the watched processes and of this one. Fails if a process has exited, which invalidates
+    /// the measurement.
     pub fn stop(self, bytes: u64) -> anyhow::Result<(Vec<ProcessUse>, ProcessUse)> {
         let mut uses = Vec::new();
         for (pid, before) in self.before {
@@ -56,7 +54,6 @@ impl Watch {
     }
 }
 
-/// What one process used during the measurement.
 #[derive(Debug, Clone, Serialize)]
 pub struct ProcessUse {
     pid: u32,
@@ -80,7 +77,7 @@ pub struct Latencies {
 }
 
 impl Latencies {
-    /// Reads them off; `None` where nothing was recorded.
+    /// `None` if nothing was recorded.
     #[must_use]
     pub fn of(histogram: &Histogram<u64>) -> Option<Self> {
         let at = |quantile| histogram.value_at_quantile(quantile) as f64 / 1e3;
@@ -108,26 +105,24 @@ impl Latencies {
     }
 }
 
-/// Everything a run says.
 #[derive(Debug, Clone, Serialize)]
 pub struct Report {
     /// `produce`, `consume`, `latency`, `transactions`, `share` or `connect`.
     pub bench: &'static str,
     pub topics: Vec<String>,
     pub connections: usize,
-    /// Records acknowledged, or read.
+    /// Records acknowledged or fetched.
     pub records: u64,
-    /// Their batches as they stand on the wire and on disk.
+    /// The size of their batches, as on the wire and on disk.
     pub bytes: u64,
-    /// Requests answered; of `transactions`, those that have ended; of `connect`, connections.
+    /// Completed requests; for `transactions`, completed transactions; for `connect`, connections.
     pub requests: u64,
-    /// How long it took.
     pub seconds: f64,
-    /// From sending a request (at a fixed rate: from when it was due) to its answer; of a transaction, from its first
-    /// request to its last answer.
+    /// From sending a request (with `--rate`, from its due time) to its response. For a transaction, from the first
+    /// request to the last response.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_us: Option<Latencies>,
-    /// From when a record was due to be sent to its arrival at a reader.
+    /// From a record's due time to its delivery to a consumer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_to_end_us: Option<Latencies>,
     /// The processes of `--pid`.
@@ -153,7 +148,6 @@ fn thousands(number: u64) -> String {
 }
 
 impl Report {
-    /// Prints it.
     pub fn print(&self, json: bool, output: &mut Output) -> std::io::Result<()> {
         let rate = |count: u64| count as f64 / self.seconds.max(1e-9);
         if json {

@@ -1,4 +1,4 @@
-//! Drives prepared lanes, one thread each, and takes the time around them.
+//! Runs prepared workers, one per thread, and measures them.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc;
@@ -12,10 +12,10 @@ use klamm_types::ByteSize;
 use super::CommonArgs;
 use super::report::{Latencies, Report, Watch, histogram};
 
-/// How often the progress bar is looked after.
+/// The update interval of the progress bar.
 const TICK: Duration = Duration::from_millis(100);
 
-/// What lanes count together. Nothing is counted before the warm-up is over.
+/// Counters shared by all workers. Nothing is counted during the warm-up.
 #[derive(Debug, Default)]
 pub struct Meter {
     counting: AtomicBool,
@@ -30,12 +30,11 @@ impl Meter {
         self.counting.load(Ordering::Relaxed)
     }
 
-    /// How many were counted.
     pub fn records(&self) -> u64 {
         self.records.load(Ordering::Relaxed)
     }
 
-    /// Counts one answered request; says whether it was counted.
+    /// Counts one completed request. Returns `false` during the warm-up.
     pub fn count(&self, records: u64, bytes: u64) -> bool {
         if !self.counting.load(Ordering::Relaxed) {
             return false;
@@ -47,39 +46,35 @@ impl Meter {
     }
 }
 
-/// When a run begins and ends.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
-    /// All lanes start from here.
     pub start: Instant,
-    /// No request is begun after this.
+    /// No request is started after this.
     pub deadline: Option<Instant>,
 }
 
 impl Plan {
-    /// Whether no further request shall begin.
     #[must_use]
     pub fn is_over(&self, now: Instant) -> bool {
         self.deadline.is_some_and(|deadline| now >= deadline)
     }
 }
 
-/// What one lane brings home.
 #[derive(Debug)]
 pub struct Measurements {
-    /// From request to answer.
+    /// From request to response.
     pub latency: Histogram<u64>,
-    /// From writer to reader.
+    /// From producer to consumer.
     pub end_to_end: Option<Histogram<u64>>,
 }
 
-/// A connection that is ready to go.
+/// A prepared connection that generates load.
 pub trait Worker: Send {
-    /// Works until the plan or its own quota ends.
+    /// Runs until the deadline or its own quota is reached.
     fn run(&mut self, plan: &Plan, meter: &Meter) -> anyhow::Result<Measurements>;
 }
 
-/// Runs all lanes to their end.
+/// Runs all workers to completion.
 pub fn drive(
     bench: &'static str,
     shared: &CommonArgs,
@@ -92,7 +87,7 @@ pub fn drive(
     }
     let connections = workers.len();
     let meter = Meter::default();
-    // Without a warm-up the first answer counts, so that counting begins before the first request.
+    // Without a warm-up the first response must be counted, so start counting before the first request.
     let begun = match shared.warm_up.is_zero() {
         true => Some(MeasurementStart::now(shared, &meter)?),
         false => None,
@@ -105,7 +100,7 @@ pub fn drive(
             let (ended, plan, meter) = (ended.clone(), &plan, &meter);
             scope.spawn(move || {
                 let taken = worker.run(plan, meter);
-                // The receiver lives until every lane has ended.
+                // The receiver outlives all workers.
                 let _ = ended.send(taken);
             });
         }
@@ -128,7 +123,6 @@ pub fn drive(
     })
 }
 
-/// The moment from which everything counts.
 struct MeasurementStart {
     at: Instant,
     watch: Watch,
@@ -148,7 +142,7 @@ struct Measured {
     taken: Measurements,
 }
 
-/// Waits out the warm-up, opens the meter, and collects what the lanes bring.
+/// Waits for the warm-up, starts the meter, and merges the workers' measurements.
 fn measure(
     shared: &CommonArgs,
     plan: &Plan,
@@ -181,7 +175,7 @@ fn measure(
     Ok(Measured { watch: begun.watch, elapsed, taken })
 }
 
-/// Waits for one lane to end, for at most `wait`; returns how many did.
+/// Waits at most `wait` for one worker to finish. Returns the number that did.
 fn collect(
     endings: &mpsc::Receiver<anyhow::Result<Measurements>>,
     wait: Duration,
@@ -199,7 +193,7 @@ fn collect(
     Ok(1)
 }
 
-/// Faults in `size` bytes and gives them back to the kernel.
+/// Faults in `size` bytes and returns them to the kernel.
 fn touch(size: ByteSize) {
     const PAGE: usize = 4_096;
     let mut memory = vec![0u8; usize::try_from(size.0).unwrap_or(usize::MAX)];

@@ -1,4 +1,4 @@
-//! Before the clock runs: find the brokers, the partitions and where they begin and end.
+//! Benchmark setup: finds the partitions, their leaders and their offsets.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -18,40 +18,34 @@ use nix::poll::PollTimeout;
 
 use super::wire::{Security, Wire};
 
-/// Between attempts at what may soon succeed.
+/// The backoff between retries.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// Where `ListOffsets` answers with the first offset.
+/// `ListOffsets`: the log start offset.
 pub const EARLIEST: i64 = -2;
-/// Where `ListOffsets` answers with the high watermark; with the last stable offset where [`COMMITTED`] is read.
+/// `ListOffsets`: the high watermark, or the last stable offset with [`COMMITTED`].
 pub const LATEST: i64 = -1;
 
-/// The isolation levels of readers.
+/// Isolation levels.
 pub const UNCOMMITTED: i8 = 0;
 pub const COMMITTED: i8 = 1;
 
-/// One partition, and the broker that leads it.
+/// A partition and the address of its leader.
 #[derive(Debug, Clone)]
 pub struct PartitionLeader {
-    /// The topic's name.
     pub topic: String,
-    /// The partition's number.
     pub partition: i32,
     pub address: Address,
     pub security: Security,
 }
 
 impl PartitionLeader {
-    /// A connection to the leader.
     pub fn connect(&self, timeout: Duration) -> anyhow::Result<Wire> {
         Wire::connect(&self.address, &self.security, timeout)
     }
 }
 
-/// All partitions of `topics`, in order.
-///
-/// # Errors
-/// Where no broker answers, a topic does not exist, or a partition has no leader.
+/// All partitions of `topics`, sorted. Fails if a topic does not exist or a partition has no leader.
 pub fn targets(
     connection: &Connection,
     topics: &[String],
@@ -113,7 +107,7 @@ fn leaders_of(
     topic.partitions.iter().map(target).collect()
 }
 
-/// Tries them in turn until `timeout` is over: the broker may just be starting.
+/// Tries the addresses in turn until `timeout`, because the broker may still be starting.
 fn connect_to_any(addresses: &[Address], security: &Security, timeout: Duration) -> anyhow::Result<Wire> {
     let begun = Instant::now();
     loop {
@@ -131,14 +125,14 @@ fn connect_to_any(addresses: &[Address], security: &Security, timeout: Duration)
     }
 }
 
-/// Waits so long, in whole milliseconds.
+/// Sleeps, with millisecond resolution.
 pub fn pause(time: Duration) {
     let milliseconds = PollTimeout::try_from(time).unwrap_or(PollTimeout::ZERO);
-    // Waiting for nothing can only end too early.
+    // The only possible failure is an early wakeup.
     let _ = nix::poll::poll(&mut [], milliseconds);
 }
 
-/// The offset at `timestamp` ([`EARLIEST`], [`LATEST`]) of a partition.
+/// The partition's [`EARLIEST`] or [`LATEST`] offset.
 pub fn offset_at(
     wire: &mut Wire,
     target: &PartitionLeader,

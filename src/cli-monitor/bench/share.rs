@@ -1,5 +1,5 @@
-//! `klamm bench share`: records through a share group whose members accept them all. A member accepts whole ranges with
-//! its next fetch, and looks into records only for their stamps.
+//! `klamm bench share`: consumes through a share group whose members accept every record. A member acknowledges whole
+//! ranges with its next fetch, and decodes records only to read their send times.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,11 +20,11 @@ use super::run::{Measurements, Meter, Plan, Worker, drive};
 use super::setup::{EARLIEST, LATEST, PartitionLeader, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, targets};
 use super::{CommonArgs, DURATION_DEFAULT, at_least_one};
 
-/// How long the members may take to get their partitions.
+/// How long to wait for the members' assignments.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long they wait for records that are missing.
+/// How long members wait for outstanding records.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// With `--rate`, what was sent last has so long to arrive.
+/// With `--rate`, the extra time allowed for the last records to arrive.
 const LAST_ARRIVAL: Duration = Duration::from_millis(200);
 
 /// Measure a share group: records per second, or the latency from produce to delivery.
@@ -59,7 +59,7 @@ pub struct Args {
     record_size: ByteSize,
 }
 
-/// Prepares the group and its members, drives them, and deletes the group.
+/// Creates the group and its members, runs them, and deletes the group.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let (starts, backlog) = starts(args, &targets)?;
@@ -95,7 +95,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     Ok(Report { connections: args.shared.connections, seconds, ..report })
 }
 
-/// Where the group begins, and how many offsets follow.
+/// The group's start offsets, and the total backlog after them.
 fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(TopicPartition, i64)>, u64)> {
     let (mut starts, mut backlog) = (Vec::new(), 0);
     for target in targets {
@@ -113,7 +113,7 @@ fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(Topi
     Ok((starts, backlog))
 }
 
-/// Makes the group, and lets the members send heartbeats until all have partitions of one assignment.
+/// Creates the group, and sends heartbeats until all members have an assignment of the same epoch.
 fn join(members: &mut [Member<'_>], starts: &[(TopicPartition, i64)]) -> anyhow::Result<()> {
     let Member { runtime, group, .. } = &members[0];
     for (partition, code) in runtime.block_on(group.alter_share_offsets(starts))? {
@@ -134,13 +134,13 @@ fn join(members: &mut [Member<'_>], starts: &[(TopicPartition, i64)]) -> anyhow:
     }
 }
 
-/// One member with connections of its own.
+/// A group member with its own connections.
 struct Member<'a> {
     args: &'a Args,
     runtime: Runtime,
     group: Group,
     consumer: ShareConsumer,
-    /// Offsets that no member has had yet. The others are woken only when there are none.
+    /// Offsets not yet delivered to any member. Other members are woken only when it reaches 0.
     left: Arc<watch::Sender<u64>>,
     origin: Instant,
 }
@@ -154,7 +154,7 @@ impl<'a> Member<'a> {
     ) -> anyhow::Result<Self> {
         let runtime = Runtime::new(0)?;
         let mut connection = args.shared.connection();
-        // A cluster's first share group waits for two internal topics.
+        // A cluster's first share group must wait for two internal topics to be created.
         connection.timeout.is_given = false;
         let group = Group::new(&runtime.block_on(connection.cluster(&mut Output::discard()))?, name);
         let mode = if args.record_limit { AcquireMode::RecordLimit } else { AcquireMode::BatchOptimized };
@@ -162,7 +162,7 @@ impl<'a> Member<'a> {
         Ok(Self { args, runtime, group, consumer, left: Arc::clone(left), origin })
     }
 
-    /// The next records; `None` where the run is over.
+    /// The next records; `None` once the run is over.
     fn fetch(&mut self, deadline: Option<Instant>) -> anyhow::Result<Option<Vec<Acquired>>> {
         loop {
             let mut left = self.left.subscribe();
@@ -212,7 +212,7 @@ impl Worker for &mut Member<'_> {
                 self.consumer.acknowledge(*span, AcknowledgeType::Accept);
                 records += span.count();
             }
-            // At a rate the senders count.
+            // With --rate, the senders do the counting.
             if !is_stamped
                 && meter.count(records, all.iter().map(|one| one.fetched.batches.len() as u64).sum())
             {

@@ -1,35 +1,31 @@
-//! A produce request that was encoded beforehand: sending it again costs a patch of its correlation id and,
-//! for an idempotent producer, of who writes the batch and the CRC over it.
+//! A pre-encoded Produce request. Resending it only requires patching the correlation id and, for an idempotent
+//! producer, the producer fields and the CRC.
 //!
-//! The CRC is patched, not computed: CRCs are linear, so flipping bit `b` of those fields flips a set of CRC
-//! bits that depends on `b` and the batch's length alone. These sets are computed at the start.
+//! The CRC is patched instead of recomputed. CRCs are linear, so flipping bit `b` of those fields flips a set of CRC
+//! bits that depends only on `b` and the batch length. These sets are precomputed.
 
 use bytes::Bytes;
 use klamm_record::{BATCH_HEADER_SIZE, ProducerState, advance_sequence};
 
-/// Where the correlation id stands: behind size, API key and version.
+/// The correlation id follows the size, the API key and the version.
 const CORRELATION_ID_AT: usize = 4 + 2 + 2;
-/// Where the CRC stands in a batch, and what it covers begins.
+/// Positions in a batch: the CRC, and the first byte that it covers.
 const CRC_AT: usize = 17;
 const CRC_COVERS_FROM: usize = 21;
-/// Where producer id, epoch and base sequence stand in a batch, one behind the other.
+/// Position of the producer id, epoch and base sequence, which are contiguous.
 const PRODUCER_AT: usize = 43;
 const PRODUCER_BYTES: usize = 8 + 2 + 4;
 
-/// The frame, and where its batch begins.
 #[derive(Debug, Clone)]
 pub struct Template {
     pub frame: Vec<u8>,
-    /// Where the batch begins in `frame`.
+    /// Position of the batch in `frame`.
     pub batch_at: usize,
-    /// How long the batch is.
     pub batch_bytes: usize,
-    /// How many records it holds.
     pub records: u32,
 }
 
 impl Template {
-    /// Puts the frame together around its batch.
     #[must_use]
     pub fn new(before: &[Bytes], batch: &[u8], after: &[Bytes], records: u32) -> Self {
         assert!(batch.len() >= BATCH_HEADER_SIZE, "a batch has a header");
@@ -42,7 +38,7 @@ impl Template {
         Self { frame, batch_at, batch_bytes: batch.len(), records }
     }
 
-    /// How the CRC changes with each bit of the producer's fields, lowest bit first.
+    /// Precomputes the CRC change for each bit of the producer fields, lowest bit first.
     #[must_use]
     pub fn producer_patch(&self) -> ProducerPatch {
         let mut covered = vec![0; self.batch_bytes - CRC_COVERS_FROM];
@@ -56,19 +52,18 @@ impl Template {
     }
 }
 
-/// Sets the correlation id of a frame.
 pub fn set_correlation_id(frame: &mut [u8], id: i32) {
     frame[CORRELATION_ID_AT..CORRELATION_ID_AT + 4].copy_from_slice(&id.to_be_bytes());
 }
 
-/// The CRC bits that each bit of the producer's fields flips.
+/// The CRC bits that each bit of the producer fields flips.
 #[derive(Debug, Clone)]
 pub struct ProducerPatch {
     flips: [u32; 8 * PRODUCER_BYTES],
 }
 
 impl ProducerPatch {
-    /// Sets id, epoch and base sequence of a batch, and its CRC with them.
+    /// Sets a batch's producer id, epoch and base sequence, and updates its CRC.
     pub fn set(&self, batch: &mut [u8], producer: ProducerState) {
         let fields = &mut batch[PRODUCER_AT..PRODUCER_AT + PRODUCER_BYTES];
         let mut old = [0; 16];
@@ -92,13 +87,13 @@ fn put_producer(fields: &mut [u8], value: u128) {
     fields[..PRODUCER_BYTES].copy_from_slice(&value.to_be_bytes()[16 - PRODUCER_BYTES..]);
 }
 
-/// Computes the CRC of a batch anew, after its records were changed.
+/// Recomputes a batch's CRC after its records were modified.
 pub fn seal(batch: &mut [u8]) {
     let crc = klamm_record::crc32c(&batch[CRC_COVERS_FROM..]);
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// The sequence after a batch of `records`, as Kafka wraps it.
+/// The sequence after a batch of `records`, wrapping around as Kafka does.
 #[must_use]
 pub fn next_sequence(sequence: i32, records: u32) -> i32 {
     advance_sequence(sequence, i32::try_from(records).unwrap_or(i32::MAX))

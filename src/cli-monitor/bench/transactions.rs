@@ -1,8 +1,8 @@
-//! `klamm bench transactions`: on each connection one transaction after the other, each with one batch.
+//! `klamm bench transactions`: each connection runs single-batch transactions one after another.
 //!
 //! ```text
-//! transaction.version 2   Produce, which adds its partition ─ EndTxn, which answers with the next epoch
-//! before                  AddPartitionsToTxn ─ Produce ─ EndTxn
+//! transaction.version 2   Produce, which adds its partition ─ EndTxn, which returns the next epoch
+//! earlier                 AddPartitionsToTxn ─ Produce ─ EndTxn
 //! ```
 
 use std::time::{Duration, Instant};
@@ -29,11 +29,10 @@ use super::template::{next_sequence, set_correlation_id};
 use super::wire::Wire;
 use super::{CommonArgs, at_least_one};
 
-/// The last FindCoordinator for one key.
+/// The last FindCoordinator version with a single key.
 const FIND_ONE_MAX: i16 = 3;
-/// What it calls transactional ids.
 const TRANSACTION_KEY_TYPE: i8 = 1;
-/// How long a client waits before it asks again whether its last transaction is over.
+/// The backoff after CONCURRENT_TRANSACTIONS.
 const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
 /// Measure transactions: each connection runs them one after another.
@@ -68,7 +67,6 @@ pub struct Args {
     abort_every: Option<usize>,
 }
 
-/// Prepares the lanes and drives them.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let workers = (0..args.shared.connections)
@@ -85,14 +83,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     drive("transactions", &args.shared, duration, workers, output)
 }
 
-/// One connection with a transactional id.
 struct Transactor {
     id: String,
     target: PartitionLeader,
     prepared: Prepared,
-    /// The connection to the id's coordinator, where that is another broker than the partition's leader.
+    /// The connection to the transaction coordinator, if that is not the partition leader.
     coordinator: Option<Wire>,
-    /// Whether Produce adds partitions.
+    /// Whether Produce adds partitions to the transaction implicitly.
     is_implicit: bool,
     quota: Option<u64>,
     abort_every: Option<u64>,
@@ -123,7 +120,6 @@ impl Transactor {
         Ok(Self { id, target, prepared, coordinator, is_implicit, quota: args.transactions, abort_every })
     }
 
-    /// Tells the coordinator which partition comes.
     fn add_partition(&mut self) -> anyhow::Result<()> {
         let producer = self.prepared.producer;
         let request = AddPartitionsToTxnRequest {
@@ -148,7 +144,6 @@ impl Transactor {
         })
     }
 
-    /// Writes the batch.
     fn produce(&mut self, correlation_id: &mut i32) -> anyhow::Result<()> {
         let Prepared { wire, template, producer, patch, responses } = &mut self.prepared;
         if let Some(patch) = patch {
@@ -163,7 +158,7 @@ impl Transactor {
         })
     }
 
-    /// Commits or aborts; a new epoch begins its sequences anew.
+    /// Commits or aborts. A new producer epoch restarts the sequence at 0.
     fn end(&mut self, committed: bool) -> anyhow::Result<()> {
         let producer = &mut self.prepared.producer;
         let request = EndTxnRequest {
@@ -211,7 +206,7 @@ impl Worker for Transactor {
     }
 }
 
-/// Asks again while the coordinator is busy with the end of the transaction before.
+/// Retries while the coordinator is still completing the previous transaction.
 fn retry_concurrent_transactions(mut send: impl FnMut() -> anyhow::Result<()>) -> anyhow::Result<()> {
     loop {
         let result = send();
@@ -223,7 +218,8 @@ fn retry_concurrent_transactions(mut send: impl FnMut() -> anyhow::Result<()>) -
     }
 }
 
-/// The broker that coordinates the transactional id; the first one asked for waits until its topic is there.
+/// Finds the transaction coordinator. Retries, because a cluster's first lookup must wait for `__transaction_state` to
+/// be created.
 fn coordinator_of(id: &str, wire: &mut Wire, timeout: Duration) -> anyhow::Result<Address> {
     let begun = Instant::now();
     let request =

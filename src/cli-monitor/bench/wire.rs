@@ -1,5 +1,5 @@
-//! One blocking socket to one broker, for the generators: it sends what was encoded beforehand and reads
-//! frames into a buffer that is used again. Set-up requests take the ordinary codec ([`Wire::call`]).
+//! A blocking connection to one broker, for the load generators. It sends pre-encoded frames and reads into reused
+//! buffers. Setup requests use the normal codec ([`Wire::call`]).
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -17,16 +17,14 @@ use klamm_types::{Clock, SystemClock};
 use nix::poll::{PollFd, PollFlags};
 use socket2::{Domain, SockAddr, Socket, Type};
 
-/// The largest answer taken: one fetch may be as large as the user asked for.
+/// Generous, because the user chooses the fetch size.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-/// What brokers see in their logs and meters.
 const CLIENT_ID: Str = Str::from_static("klamm-bench");
 
-/// How long a broker may leave a request unanswered before a run is given up.
+/// A run fails if a response takes longer than this.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The socket, encrypted or not.
 #[derive(Debug)]
 enum Transport {
     Plain(Socket),
@@ -67,14 +65,14 @@ impl Write for Transport {
     }
 }
 
-/// How connections are encrypted, and what brokers are shown that ask for a login.
+/// TLS and SASL settings.
 #[derive(Debug, Clone)]
 pub struct Security {
     pub tls: Option<Arc<TlsClient>>,
     pub login: Option<Arc<Login>>,
 }
 
-/// A connected socket, and the versions its broker knows.
+/// A connection and the API versions that its broker supports.
 #[derive(Debug)]
 pub struct Wire {
     transport: Transport,
@@ -84,10 +82,7 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Connects, asks for the versions and logs in.
-    ///
-    /// # Errors
-    /// Where nobody answers within `timeout`, what answers is no Kafka broker, or it does not let us in.
+    /// Connects within `timeout`, negotiates API versions and authenticates.
     pub fn connect(address: &Address, security: &Security, timeout: Duration) -> anyhow::Result<Self> {
         let socket = connect_any(address, timeout)
             .with_context(|| format!("cannot connect to a broker at {address}"))?;
@@ -101,7 +96,7 @@ impl Wire {
         };
         let mut wire =
             Self { transport, peer: address.to_string(), versions: BTreeMap::new(), next_correlation_id: 0 };
-        // Version 0 is answered by every broker since 0.10.
+        // Every broker since 0.10 supports version 0.
         let response = wire.call_version(&ApiVersionsRequest::default(), 0)?;
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
         wire.versions =
@@ -122,7 +117,7 @@ impl Wire {
         Ok(())
     }
 
-    /// The highest version of `R` that both sides know, and that is at most `at_most`.
+    /// The highest version of `R` up to `at_most` that both sides support.
     pub fn version<R: Request>(&self, at_most: i16) -> anyhow::Result<i16> {
         let name = R::KEY.name();
         let Some(&(min, max)) = self.versions.get(&R::KEY.key()) else {
@@ -139,19 +134,13 @@ impl Wire {
         Ok(version)
     }
 
-    /// Asks and waits for the answer.
-    ///
-    /// # Errors
-    /// Where the socket breaks, the versions do not meet, or the answer cannot be read.
+    /// Sends a request in the highest common version and waits for the response.
     pub fn call<R: Request>(&mut self, request: &R) -> anyhow::Result<R::Response> {
         let version = self.version::<R>(i16::MAX)?;
         self.call_version(request, version)
     }
 
-    /// Asks in this version and waits for the answer.
-    ///
-    /// # Errors
-    /// Where the socket breaks, or the version cannot say it.
+    /// Sends a request in `version` and waits for the response.
     pub fn call_version<R: Request>(&mut self, request: &R, version: i16) -> anyhow::Result<R::Response> {
         let id = self.next_correlation_id;
         self.next_correlation_id += 1;
@@ -164,15 +153,11 @@ impl Wire {
         decode::<R>(Bytes::from(response), version, id)
     }
 
-    /// Writes everything.
     pub fn send(&mut self, bytes: &[u8]) -> anyhow::Result<()> {
         self.transport.write_all(bytes).with_context(|| format!("sending to {}", self.peer))
     }
 
-    /// Reads what is there, at least one byte.
-    ///
-    /// # Errors
-    /// Where the socket breaks or the broker closed it.
+    /// Reads the available bytes, blocking for at least one.
     pub fn read_some(&mut self, into: &mut [u8]) -> anyhow::Result<usize> {
         match self.transport.read(into).with_context(|| format!("reading from {}", self.peer))? {
             0 => bail!("{} closed the connection", self.peer),
@@ -180,11 +165,8 @@ impl Wire {
         }
     }
 
-    /// Reads one frame into the front of `into`, without its size; `into` only ever grows. Returns how long
-    /// the frame is.
-    ///
-    /// # Errors
-    /// Where the socket breaks or the size is not one.
+    /// Reads one frame, without its size prefix, into the start of `into`, which never shrinks. Returns the frame's
+    /// length.
     pub fn read_frame(&mut self, into: &mut impl Buffer) -> anyhow::Result<usize> {
         let mut size = [0; 4];
         self.read_exact(&mut size)?;
@@ -198,7 +180,7 @@ impl Wire {
         self.transport.read_exact(into).with_context(|| format!("reading from {}", self.peer))
     }
 
-    /// Waits until there is something to read, at most for `wait`; says whether there is.
+    /// Waits at most `wait` for data. Returns whether any is available.
     pub fn wait_readable(&mut self, wait: Duration) -> anyhow::Result<bool> {
         if let Transport::Tls(stream) = &mut self.transport
             && stream.has_read_ahead()
@@ -220,9 +202,9 @@ impl Wire {
     }
 }
 
-/// Memory that frames are read into, again and again.
+/// A reusable buffer for frames.
 pub trait Buffer {
-    /// Makes room for `size` bytes at the front and returns all there is.
+    /// Grows to at least `size` bytes and returns the whole buffer.
     fn at_least(&mut self, size: usize) -> &mut [u8];
 }
 
@@ -244,10 +226,7 @@ impl Buffer for bytes::BytesMut {
     }
 }
 
-/// The size of a frame, checked before anything is allocated for it.
-///
-/// # Errors
-/// Where it is negative, or more than any answer we ask for.
+/// Validates a frame's size prefix before memory is allocated for it.
 pub fn frame_size(bytes: [u8; 4]) -> anyhow::Result<usize> {
     match usize::try_from(i32::from_be_bytes(bytes)) {
         Ok(size) if size <= RESPONSE_BYTES_MAX => Ok(size),
@@ -255,7 +234,7 @@ pub fn frame_size(bytes: [u8; 4]) -> anyhow::Result<usize> {
     }
 }
 
-/// A request with header and size, as pieces: records that are not there yet are gaps.
+/// Encodes a request with its size and header. Records that are supplied later become gaps.
 pub fn encode<R: Request>(
     request: &R,
     version: i16,
@@ -264,10 +243,7 @@ pub fn encode<R: Request>(
     Ok(frame::encode_request(correlation_id, Some(&CLIENT_ID), version, request)?)
 }
 
-/// Reads an answer behind its size.
-///
-/// # Errors
-/// Where it is another request's, or not what the protocol says.
+/// Decodes a response without its size prefix, and checks its correlation id.
 pub fn decode<R: Request>(response: Bytes, version: i16, correlation_id: i32) -> anyhow::Result<R::Response> {
     let mut decoder = Decoder::new(response);
     let header = frame::ResponseHeader::decode(&mut decoder, R::KEY, version)?;

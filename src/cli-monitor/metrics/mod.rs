@@ -1,4 +1,4 @@
-//! `klamm metrics`: a cluster's topics and groups as Prometheus reads them, printed once or served.
+//! `klamm metrics`: a cluster's topics and groups in Prometheus' text format, printed once or served over HTTP.
 
 mod page;
 mod scrapes;
@@ -47,7 +47,7 @@ fn parse_listen(text: &str) -> Result<String, String> {
     port.map(|_| text.to_owned()).ok_or_else(|| "[HOST]:PORT is expected, as in :9308".to_owned())
 }
 
-/// What of a cluster is looked at.
+/// The topics and groups to export.
 #[derive(Debug, Clone, Default, clap::Args)]
 struct Chosen {
     /// Only topics whose name matches this pattern
@@ -85,10 +85,6 @@ fn passes(name: &str, only: Option<&Regex>, without: Option<&Regex>) -> bool {
     only.is_none_or(|only| only.is_match(name)) && !without.is_some_and(|without| without.is_match(name))
 }
 
-/// Prints the page, or serves it.
-///
-/// # Errors
-/// Where no broker answers, or the address cannot be listened at.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (bootstrap, options) = client_settings(&args.connection, output)?;
     match &args.listen {
@@ -100,7 +96,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let survey = Survey::of(&cluster, &args.chosen).await?;
             survey.troubles.iter().for_each(|trouble| output.error(trouble));
             let page = page::text(&survey).into_bytes();
-            // Prometheus' format has no escapes for control characters: whoever parses the page needs them as they are.
+            // The exposition format has no escapes for control characters, so a parser needs them unchanged.
             let page = if output.is_terminal() { escape_text(&page) } else { page.as_slice().into() };
             std::io::Write::write_all(output, &page)?;
             Ok(Exit::failed_if(!survey.troubles.is_empty()))
@@ -108,7 +104,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
-/// The cluster that is meant, and a client whose patience with each broker is `--timeout`: Prometheus waits for seconds.
+/// The bootstrap servers and client options. Each request is limited to `--timeout`, because scrapes time out within
+/// seconds.
 fn client_settings(
     connection: &Connection,
     output: &mut Output,

@@ -1,4 +1,4 @@
-//! What a cluster has told, as a page of metrics.
+//! Formats a [`Survey`] as Prometheus metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -11,11 +11,11 @@ use klamm_types::{TopicName, TopicPartition};
 
 use super::survey::Survey;
 
-/// What stands for the offset and the lag of a partition in which a group has committed nothing, though it has elsewhere
-/// in the topic: kafka_exporter's alerts count on it.
+/// The offset and lag of a partition without a committed offset, in a topic for which the group has other commits.
+/// Alerts written for kafka_exporter rely on this value.
 const NOTHING_COMMITTED: i64 = -1;
 
-/// Settings of topics, by kafka_exporter's names: a broker's own page has none.
+/// Topic configurations under kafka_exporter's names. A broker's own `/metrics` does not have them.
 const TOPIC_CONFIG: Metric = Metric {
     name: "kafka_topic_config",
     kind: Kind::Gauge,
@@ -29,7 +29,7 @@ const TOPIC_CONFIG_INFO: Metric = Metric {
     help: "1 for each non-numeric topic configuration.",
 };
 
-/// The page. What is not known is left out.
+/// Unknown values are omitted.
 pub(super) fn text(survey: &Survey) -> String {
     let mut page = Exposition::default();
     page.metric(&exporter::BROKERS).add([], survey.cluster.brokers.len());
@@ -74,7 +74,7 @@ fn put_topics(page: &mut Exposition, survey: &Survey) {
     });
 }
 
-/// Settings that are numbers have their value, others a sample with the value as a label.
+/// Numeric configurations are sample values; others become a label.
 fn put_configs(page: &mut Exposition, survey: &Survey) {
     let (numbers, words): (Vec<_>, Vec<_>) =
         survey.configs.iter().partition(|(_, _, value)| value.parse::<f64>().is_ok());
@@ -88,21 +88,21 @@ fn put_configs(page: &mut Exposition, survey: &Survey) {
     }
 }
 
-/// A group in a partition of a topic in which it has committed something.
+/// A group's position in one partition of a topic for which it has committed offsets.
 struct Progress<'a> {
     group: &'a str,
     topic: &'a str,
     partition: String,
     committed: Option<i64>,
     end: Option<i64>,
-    /// A share group may have finished records behind its start offset.
+    /// A share group's lag, which excludes finished records after its start offset.
     unfinished: Option<i64>,
-    /// How long the next record has waited.
+    /// The time lag.
     age: Option<Duration>,
 }
 
 impl Progress<'_> {
-    /// Offsets between the partition's end and what is committed. Beyond the end nobody knows.
+    /// Unknown if the committed offset is beyond the end offset.
     fn lag(&self) -> Option<i64> {
         let committed = self.committed?;
         self.unfinished.or(self.end.map(|end| end - committed)).filter(|lag| *lag >= 0)
@@ -141,8 +141,8 @@ fn put<V: Display>(
     }
 }
 
-/// The sums for each group and topic; none where something is not known of a partition with a commit: a smaller sum would
-/// be taken for good news.
+/// Sums per group and topic. A sum is omitted if the value of any committed partition is unknown, because a partial sum
+/// would look like an improvement.
 fn put_sums(
     page: &mut Exposition,
     metric: &Metric,
@@ -160,7 +160,7 @@ fn put_sums(
     }
 }
 
-/// All groups, each in all partitions of the topics in which it has committed something.
+/// Every group's position in all partitions of the topics for which it has committed offsets.
 fn progress(survey: &Survey) -> Vec<Progress<'_>> {
     let topics: BTreeMap<&str, &TopicMetadata> =
         survey.topics.iter().map(|topic| (topic.name.as_str(), &**topic)).collect();

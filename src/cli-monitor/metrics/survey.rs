@@ -1,8 +1,8 @@
-//! One round of questions to a cluster.
+//! Collects the data for one scrape.
 //!
-//! The rounds are few: the metadata, then all coordinators at once, then all leaders. A broker that does not answer costs
-//! its own figures, and is asked no second time. Offsets of groups are asked for before the ends of the partitions, so that
-//! no group seems to be ahead of its topic.
+//! It takes few round trips: the metadata, then all coordinators concurrently, then all leaders. A broker that does not
+//! respond loses only its own values and is not queried again. Group offsets are fetched before end offsets, so that no
+//! group appears to be ahead of its topic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,28 +20,26 @@ use tokio::task::JoinSet;
 
 use super::Chosen;
 
-/// The settings of so many topics are in one request.
+/// Topics per DescribeConfigs request.
 const TOPICS_MAX: usize = 500;
 
-/// What a cluster has told.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     pub(super) cluster: Arc<ClusterMetadata>,
-    /// Those that are looked at.
+    /// The selected topics.
     pub(super) topics: Vec<Arc<TopicMetadata>>,
-    /// Where partitions begin and end.
+    /// Start and end offsets.
     pub(super) bounds: BTreeMap<TopicPartition, (i64, i64)>,
     /// Topic, key and value.
     pub(super) configs: Vec<(String, String, String)>,
     pub(super) groups: Vec<CoordinatedGroup>,
-    /// By the places in which groups are: how long they have let the next record wait.
+    /// The time lag, by partition and committed offset.
     pub(super) ages: BTreeMap<(TopicPartition, i64), Duration>,
-    /// What could not be found out.
+    /// The errors of failed requests.
     pub(super) troubles: BTreeSet<String>,
 }
 
 impl Survey {
-    /// Asks for everything that is `chosen`.
     pub(super) async fn of(cluster: &Cluster, chosen: &Chosen) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
         let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));
@@ -56,7 +54,7 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Asks all brokers for their groups; returns those that did not answer.
+    /// Fetches the groups of all brokers. Returns the brokers that did not respond.
     async fn query_coordinators(&mut self, cluster: &Cluster, chosen: &Chosen) -> BTreeSet<BrokerId> {
         let (mut running, mut unresponsive) = (JoinSet::new(), BTreeSet::new());
         for &broker in self.cluster.brokers.keys() {
@@ -83,13 +81,13 @@ impl Survey {
         unresponsive
     }
 
-    /// Asks all leaders but the silent ones where their partitions begin and end.
+    /// Fetches start and end offsets from all leaders except the `unresponsive` ones.
     async fn query_leaders(&mut self, cluster: &Cluster, unresponsive: &BTreeSet<BrokerId>) {
         let mut by_leader: BTreeMap<BrokerId, Vec<TopicPartition>> = BTreeMap::new();
         for topic in &self.topics {
             let Ok(name) = TopicName::new(&topic.name) else { continue };
             for partition in &topic.partitions {
-                // One without a leader has nobody to ask.
+                // A partition without a leader cannot be queried.
                 let leader = partition.leader.filter(|leader| self.cluster.brokers.contains_key(leader));
                 if let Some(leader) = leader.filter(|leader| !unresponsive.contains(leader)) {
                     let partition = TopicPartition::new(name.clone(), partition.partition);
@@ -101,7 +99,7 @@ impl Survey {
         for partitions in by_leader.into_values() {
             let cluster = cluster.clone();
             running.spawn(async move {
-                // Who leads by now is looked up once more; nobody is waited for.
+                // A zero timeout looks up the current leader once and does not retry.
                 let at = |point| offsets_within(&cluster, &partitions, (point, 0), Duration::ZERO);
                 tokio::join!(at(EARLIEST), at(LATEST))
             });
@@ -161,7 +159,7 @@ impl Survey {
         }
     }
 
-    /// Looks up the first unread records. Who may not read a topic has no ages of it, which is no trouble: all else is there.
+    /// Fetches the first unread records. Without read permission a topic has no time lag, which is not an error.
     async fn query_ages(&mut self, cluster: &Cluster) {
         let committed = self.groups.iter().flat_map(|group| &group.committed);
         let positions = committed.filter_map(|(partition, &offset)| {

@@ -1,11 +1,10 @@
-//! What a broker of klamm says of itself on its page of metrics: who is connected, and how long requests take.
+//! Parses a klamm broker's Prometheus metrics for its connected clients and request latencies.
 
 use std::collections::BTreeMap;
 
-/// Connections by the software that clients say they are, with its version.
+/// Connection counts by client software name and version.
 type Clients = BTreeMap<(String, String), f64>;
 
-/// What stood on a page.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct BrokerMetrics {
     pub clients: Clients,
@@ -13,17 +12,17 @@ pub struct BrokerMetrics {
     pub requests: BTreeMap<String, RequestLatencies>,
 }
 
-/// How many requests took how long.
+/// A latency histogram.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RequestLatencies {
-    /// So many took at most so many seconds; the last bound is infinite.
+    /// Pairs of upper bound in seconds and cumulative count. The last bound is infinite.
     buckets: Vec<(f64, f64)>,
-    /// All of them, in seconds.
+    /// Total seconds.
     sum: f64,
 }
 
 impl BrokerMetrics {
-    /// Reads what is known here of a page in Prometheus' text format, and passes over all else.
+    /// Parses Prometheus' text format, ignoring all other metrics.
     #[must_use]
     pub fn read(text: &str) -> Self {
         let mut page = Self::default();
@@ -52,7 +51,7 @@ impl BrokerMetrics {
         page
     }
 
-    /// Adds what another broker says.
+    /// Adds another broker's metrics.
     pub fn add(&mut self, other: &Self) {
         for (client, count) in &other.clients {
             *self.clients.entry(client.clone()).or_default() += count;
@@ -70,7 +69,7 @@ impl BrokerMetrics {
         }
     }
 
-    /// What has come since `before`. A broker that was started anew has counted from nothing.
+    /// The difference from `before`. After a broker restart the counters start from zero.
     #[must_use]
     pub fn since(&self, before: &Self) -> Self {
         let mut requests = self.requests.clone();
@@ -90,19 +89,18 @@ impl BrokerMetrics {
 }
 
 impl RequestLatencies {
-    /// How many requests there were.
     #[must_use]
     pub fn count(&self) -> f64 {
         self.buckets.last().map_or(0.0, |(_, count)| *count)
     }
 
-    /// How long they took on average, in seconds.
+    /// In seconds.
     #[must_use]
     pub fn mean(&self) -> Option<f64> {
         (self.count() > 0.0).then(|| self.sum / self.count())
     }
 
-    /// So many seconds were enough for this share of them: the bound of their bucket, or the last one that is known.
+    /// The upper bound in seconds of the quantile's bucket, or the last finite bound.
     #[must_use]
     pub fn quantile(&self, share: f64) -> Option<f64> {
         let wanted = self.count() * share;

@@ -1,34 +1,32 @@
-//! What stands in a list: names and figures that sort by their value and print in a width that does not change with it.
+//! List cells: names and numbers that sort by value and print in a bounded width.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
 
-/// What a figure prints as that nobody knows.
 const UNKNOWN: &str = "-";
 
-/// One cell of a list.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Cell<'a> {
-    /// A name, as somebody chose it.
+    /// User-supplied text.
     Text(Cow<'a, str>),
-    /// The number of a broker or a partition.
+    /// A broker id or partition number.
     Id(i32),
-    /// How many there are of something that is a trouble: 0 prints as nothing to see.
+    /// A count of problems. 0 prints as a dash.
     Problems(usize),
     Count(Option<f64>),
-    /// To the last digit.
+    /// Printed with all digits.
     Offset(Option<i64>),
-    /// So many a second.
+    /// Per second.
     Rate(Option<f64>),
     Bytes(Option<f64>),
     Seconds(Option<f64>),
-    /// A part of 1.
+    /// A fraction between 0 and 1.
     Share(Option<f64>),
 }
 
 impl Cell<'_> {
-    /// Largest figures first, names and ids as they are read, what is unknown last.
+    /// Numbers sort descending, names and ids ascending, and unknown values last.
     #[must_use]
     pub fn order(&self, other: &Self) -> Ordering {
         match (self, other) {
@@ -52,7 +50,6 @@ impl Cell<'_> {
         size.unwrap_or(f64::NEG_INFINITY)
     }
 
-    /// Whether it says that something is wrong.
     #[must_use]
     pub fn is_problem(&self) -> bool {
         matches!(self, Self::Problems(1..))
@@ -108,7 +105,7 @@ pub fn bytes(bytes: f64) -> String {
     scaled(bytes, 1_024.0, &["B", "KiB", "MiB", "GiB", "TiB", "PiB"])
 }
 
-/// The largest unit that leaves a whole number, with one decimal below 100.
+/// Uses the largest unit that keeps the number at or above 1, with one decimal below 100.
 fn scaled(number: f64, step: f64, units: &[&str]) -> String {
     let (mut number, mut at) = (number, 0);
     while number >= step - 0.5 && at + 1 < units.len() {
@@ -123,7 +120,7 @@ fn scaled(number: f64, step: f64, units: &[&str]) -> String {
     }
 }
 
-/// `0s`, `12ms`, `1.5s`, `12m`, `3h`, `45d`: at most five characters for the next centuries.
+/// `0s`, `12ms`, `1.5s`, `12m`, `3h`, `45d`: at most five characters for any realistic value.
 #[must_use]
 pub fn seconds(seconds: f64) -> String {
     match seconds {

@@ -1,5 +1,5 @@
-//! Draws what the model knows and the view asks for. Only the terminal's own colours are used, on its own background, and
-//! nothing is said by a colour alone: it is read on light and on dark ones, and without any.
+//! Draws the model as the view selects it. It uses only the terminal's own palette and background, and never conveys
+//! information by color alone, so it is readable on light, dark and monochrome terminals.
 
 use std::borrow::Cow;
 
@@ -19,13 +19,13 @@ use super::lists::{Column, List, Page};
 use super::model::{Model, Outage, Sums};
 use super::view::View;
 
-/// From here on two lists stand beside each other, or more below each other.
+/// From this width lists are placed side by side; from this height more of them are stacked.
 const WIDE: u16 = 150;
 const HIGH: u16 = 45;
-/// Between two columns, and between two lists beside each other.
+/// Spacing between columns, and between side-by-side lists.
 const GAP: u16 = 2;
 const GUTTER: u16 = 4;
-/// What a name gets at least before a column goes, and at most.
+/// The width of name columns. Other columns are dropped before a name gets less than the minimum.
 const NAME_MIN: u16 = 12;
 const NAME_MAX: u16 = 48;
 const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
@@ -34,10 +34,10 @@ const PLAIN: Style = Style::new();
 const STRONG: Style = PLAIN.add_modifier(Modifier::BOLD);
 const QUIET: Style = PLAIN.add_modifier(Modifier::DIM);
 const CURSOR: Style = PLAIN.add_modifier(Modifier::REVERSED);
-/// What is wrong is red, and bold as well.
+/// Problems are both red and bold.
 pub const ALERT: Style = STRONG.fg(Color::Red);
 
-/// The keys that the last line names.
+/// The keys shown in the footer.
 const KEYS: &[(&str, &str)] = &[
     ("q", "quit"),
     ("Enter", "open"),
@@ -61,20 +61,20 @@ const HELP: &[(&str, &str)] = &[
     ("q  Ctrl-C", "quit"),
 ];
 
-/// Whether an overview on such a screen has more than the most important lists.
+/// Whether the overview has space for its secondary lists.
 #[must_use]
 pub fn is_large(screen: Rect) -> bool {
     screen.width >= WIDE || screen.height >= HIGH
 }
 
-/// Draws everything. `lists` are arranged as they are to be shown.
+/// `lists` must already be filtered and sorted.
 pub fn draw(model: &Model, view: &View, lists: &[List<'_>], buffer: &mut Buffer) {
     let screen = buffer.area;
     let inner = Rect { x: 1, width: screen.width.saturating_sub(2), ..screen };
     if inner.is_empty() {
         return;
     }
-    // The first two stand on the left: on an overview the brokers above their topics.
+    // The first two lists go on the left: in the overview, brokers above topics.
     let is_beside = lists.len() > 1 && screen.width >= WIDE;
     let (left, right) = match is_beside {
         true => lists.split_at(if lists.len() > 2 { 2 } else { 1 }),
@@ -111,12 +111,12 @@ pub fn draw(model: &Model, view: &View, lists: &[List<'_>], buffer: &mut Buffer)
         column(left, body, buffer);
     }
     if model.silence.is_some() {
-        // It was so when somebody answered.
+        // Dim the stale values.
         buffer.set_style(body, QUIET);
     }
 }
 
-/// Writes from the left edge of an area. Returns what is left of it.
+/// Writes left-aligned and returns the remaining area.
 fn write(buffer: &mut Buffer, area: Rect, text: &str, style: Style) -> Rect {
     let (x, _) = buffer.set_stringn(area.x, area.y, text, area.width.into(), style);
     Rect { x, width: area.right().saturating_sub(x), ..area }
@@ -127,7 +127,6 @@ fn write_right(buffer: &mut Buffer, area: Rect, text: &str, style: Style) {
     write(buffer, Rect { x: area.right() - width, width, ..area }, text, style);
 }
 
-/// What is looked at.
 fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     let title = match view.page() {
         Page::Overview => model.cluster_id.as_ref().map(|id| format!("cluster {id}")).unwrap_or_default(),
@@ -147,7 +146,7 @@ fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     };
     let mut rest = write(buffer, line, "klamm top  ", STRONG);
     if let Some((note, style)) = note {
-        // The name of a cluster may go, the one of a topic may not.
+        // A cluster id may be truncated to make space, but a topic name may not.
         let taken = width(&note) + GAP;
         if width(&title).min(if is_overview { NAME_MIN } else { u16::MAX }) + taken <= rest.width {
             write_right(buffer, rest, &note, style);
@@ -157,7 +156,7 @@ fn draw_title(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     write(buffer, rest, &fit(&printable(&title), rest.width), if is_overview { PLAIN } else { STRONG });
 }
 
-/// How that is.
+/// The status line.
 fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     if let Some(silence) = &model.silence {
         draw_outage(silence, line, buffer);
@@ -174,7 +173,7 @@ fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
     }
 }
 
-/// Since when nobody answers; the time alone today, the day as well before.
+/// Shows when the outage began, with the date if that was not today.
 fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
     let zone = TimeZone::system();
     let local = |ms| Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(zone.clone());
@@ -185,7 +184,7 @@ fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
     write(buffer, line, &fit(&message, line.width), ALERT);
 }
 
-/// Each figure in a width of its own, so that none moves another. Returns what is left of the line.
+/// Each value has a fixed width, so that the line does not shift. Returns the remaining area.
 fn draw_sums(sums: &Sums, line: Rect, buffer: &mut Buffer) -> Rect {
     let known = |figure: Option<f64>, print: fn(f64) -> String| figure.map_or_else(|| "-".to_owned(), print);
     let of = |count: usize| format!("{count} of {} partitions", sums.partitions);
@@ -213,7 +212,7 @@ fn draw_sums(sums: &Sums, line: Rect, buffer: &mut Buffer) -> Rect {
     Rect { x: line.x + taken, width: line.width - taken, ..line }
 }
 
-/// How the rate has been, the last round at the right edge.
+/// A sparkline of the record rate, newest on the right.
 fn draw_history(model: &Model, line: Rect, buffer: &mut Buffer) {
     let room = usize::from(line.width.saturating_sub(GAP));
     let shown = model.history.len().min(room);
@@ -248,7 +247,7 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
     let places = place(list.columns, sorted, area);
     let room = usize::from(area.height - 1);
     let chosen = view.chosen(list);
-    // The chosen row stays in the middle while there are others above and below.
+    // Scroll to keep the selected row in the middle.
     let from = chosen.saturating_sub(room / 2).min(list.rows.len().saturating_sub(room));
     let heading = if is_focused { STRONG.add_modifier(Modifier::UNDERLINED) } else { STRONG };
     for &(at, place) in &places {
@@ -263,7 +262,7 @@ fn draw_list(view: &View, list: &List<'_>, is_focused: bool, area: Rect, buffer:
             }
         }
         if at == sorted {
-            // In the gap behind the column, so that headings stand where their figures do.
+            // The sort indicator goes in the gap after the column, so that headings stay aligned with their values.
             let x =
                 if column.width.is_some() { place.right() } else { place.x + column.heading.len() as u16 };
             let gap = Rect { x, width: 1, ..place }.intersection(buffer.area);
@@ -306,12 +305,12 @@ fn is_nothing(figure: &str) -> bool {
     matches!(figure, "-" | "0" | "0B" | "0s")
 }
 
-/// Where the columns stand that fit. The one that sorts the list always does.
+/// Lays out the columns that fit, always including the sort column.
 fn place(columns: &[Column], sorted: usize, area: Rect) -> Vec<(usize, Rect)> {
     let mut shown: Vec<usize> = (0..columns.len()).collect();
     let least = |at: usize| columns[at].width.unwrap_or(NAME_MIN);
     let width = |shown: &[usize]| shown.iter().map(|&at| least(at) + GAP).sum::<u16>().saturating_sub(GAP);
-    // A name and what sorts the list stay, the name being cut.
+    // A name and the sort column always remain; the name is truncated.
     while width(&shown) > area.width && shown.len() > 2 {
         let rank = |index: usize| (columns[shown[index]].rank, index > 0);
         let others = (0..shown.len()).filter(|&index| shown[index] != sorted);
@@ -331,12 +330,12 @@ fn place(columns: &[Column], sorted: usize, area: Rect) -> Vec<(usize, Rect)> {
     shown.into_iter().map(place).collect()
 }
 
-/// How many columns a text takes.
+/// The display width in terminal columns.
 fn width(text: &str) -> u16 {
     u16::try_from(text.width()).unwrap_or(u16::MAX)
 }
 
-/// A text in at most so many columns; what is cut off is said.
+/// Truncates `text` to `most` columns, with an ellipsis.
 #[must_use]
 pub fn fit(text: &str, most: u16) -> Cow<'_, str> {
     if width(text) <= most {

@@ -1,28 +1,28 @@
-//! How a screen is shared out: to lists above all. Where there is little room, what stands around them goes first.
+//! Divides the screen between header, lists and footer. On small screens the header, gaps and footer shrink first.
 
 use ratatui_core::layout::Rect;
 
 use super::lists::{Kind, List};
 
-/// So many rows of a list are worth more than what stands around them.
+/// Decoration is dropped until each list can show this many rows.
 const ROWS_ENOUGH: usize = 3;
 
-/// The lines that are no list's.
+/// The lines that do not belong to a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
-    /// At the top: what is looked at, and how that is.
+    /// Title and status lines.
     pub head: u16,
-    /// Empty ones, below the head and between two lists.
+    /// Blank lines below the header and between lists.
     gap: u16,
-    /// At the bottom: the keys, or what is being typed.
+    /// The key help or the filter input.
     pub foot: u16,
 }
 
 impl Frame {
     const WHOLE: Self = Self { head: 2, gap: 1, foot: 1 };
 
-    /// The largest one that leaves enough to the lists, in columns beside each other. Its last line `must_stay` while
-    /// somebody types there.
+    /// The largest frame that leaves enough rows for the lists in `columns`. The footer `must_stay` while a filter is
+    /// shown.
     #[must_use]
     pub fn around(columns: &[&[List<'_>]], height: u16, must_stay: bool) -> Self {
         let smaller = [Self { gap: 0, ..Self::WHOLE }, Self { gap: 0, foot: 0, ..Self::WHOLE }];
@@ -39,25 +39,25 @@ impl Frame {
         Self { foot: if must_stay && height > 1 { 1 } else { frame.foot }, ..frame }
     }
 
-    /// The first line below the head.
+    /// The first line below the header.
     #[must_use]
     pub fn top(&self) -> u16 {
         self.head + self.gap
     }
 
-    /// How many lines are left of a screen.
+    /// The number of lines available for lists.
     #[must_use]
     pub fn body(&self, height: u16) -> u16 {
         height.saturating_sub(self.top() + self.foot)
     }
 
-    /// How many rows so many lists below each other have in `height` lines: each has a heading.
+    /// The data rows that fit in `height` lines, given the headings and gaps of `lists` stacked lists.
     fn rows(&self, lists: usize, height: u16) -> usize {
         let taken = lists + usize::from(self.gap) * lists.saturating_sub(1);
         usize::from(height).saturating_sub(taken)
     }
 
-    /// Places lists below each other; where there is not a row for each, only the one in `focus`, or the first.
+    /// Stacks lists vertically. If not all fit, shows only the one in `focus`, or else the first.
     #[must_use]
     pub fn place<'l, 'a>(
         &self,
@@ -82,7 +82,7 @@ impl Frame {
     }
 }
 
-/// Gives everybody what they want, or where that is too much, all who want more the same.
+/// Max-min fair allocation of `room` rows.
 fn allocate_rows(wanted: &[usize], room: usize) -> Vec<usize> {
     let mut given = vec![0; wanted.len()];
     for _ in 0..room {

@@ -1,10 +1,9 @@
-//! Keys, from the bytes that a terminal sends for them.
+//! Decodes key presses from terminal input.
 
-/// A key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Key {
     Character(char),
-    /// With the letter's key, in lower case.
+    /// Ctrl with this lowercase letter.
     Control(char),
     Enter,
     Escape,
@@ -19,11 +18,11 @@ pub enum Key {
     PageDown,
     Home,
     End,
-    /// One that means nothing here.
+    /// An unrecognized key.
     Other,
 }
 
-/// Reads the keys of what came at once. An escape that nothing follows is the key itself; what is no text is left out.
+/// Decodes the bytes of one read. An escape byte that starts no sequence is the Escape key; invalid UTF-8 is `Other`.
 #[must_use]
 pub fn read(bytes: &[u8]) -> Vec<Key> {
     let (mut keys, mut rest) = (Vec::new(), bytes);
@@ -48,7 +47,7 @@ pub fn read(bytes: &[u8]) -> Vec<Key> {
     keys
 }
 
-/// Numbers and signs, then one character that ends it.
+/// Decodes an escape sequence: parameter bytes, then one final byte.
 fn sequence(bytes: &[u8]) -> (Key, &[u8]) {
     let end = bytes.iter().position(|byte| (0x40..=0x7e).contains(byte));
     let Some(end) = end else { return (Key::Other, &[]) };

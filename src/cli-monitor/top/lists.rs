@@ -1,5 +1,5 @@
-//! What there is to see: pages of lists, made from the model. They know no screen; where there is little room, columns and
-//! lists that matter less are left out.
+//! Builds the lists of each page from the model, independently of the screen size. Columns and lists are ranked, so
+//! that the less important ones can be dropped.
 
 use std::borrow::Cow;
 
@@ -9,18 +9,15 @@ use klamm_types::BrokerId;
 use super::cells::Cell;
 use super::model::{Broker, Model, is_under_replicated, lag_in, missing};
 
-/// What the screen shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Page {
     Overview,
     Topic(String),
     Group(String),
     Broker(BrokerId),
-    /// All partitions with replicas that are not in sync.
     UnderReplicated,
 }
 
-/// What a list is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Brokers,
@@ -31,22 +28,21 @@ pub enum Kind {
     Partitions,
     Members,
     GroupPartitions,
-    /// On brokers that say so.
+    /// Only for brokers that serve metrics.
     Requests,
     Clients,
 }
 
-/// One column. Columns of figures have a width that never changes, so that nothing moves when a figure does.
+/// Numeric columns have a fixed width, so that the layout does not shift when values change.
 #[derive(Debug, Clone, Copy)]
 pub struct Column {
     pub heading: &'static str,
-    /// Of its figures; names share what is left.
+    /// `None` for name columns, which share the remaining width.
     pub width: Option<u16>,
-    /// Where there is no room for all, the highest go first.
+    /// If space is short, the highest ranks are dropped first.
     pub rank: u8,
 }
 
-/// A list, in its own order until somebody sorts it.
 #[derive(Debug)]
 pub struct List<'a> {
     pub kind: Kind,
@@ -54,13 +50,11 @@ pub struct List<'a> {
     pub rows: Vec<Row<'a>>,
 }
 
-/// One line of a list.
 #[derive(Debug)]
 pub struct Row<'a> {
     pub cells: Vec<Cell<'a>>,
-    /// What it opens.
+    /// The page that Enter opens.
     pub opens: Option<Page>,
-    /// Whether it is about something that does not work.
     pub is_problem: bool,
 }
 
@@ -140,7 +134,7 @@ const REQUESTS: &[Column] =
 const CLIENTS: &[Column] = &[name("CLIENT"), name("VERSION"), figure("CONNECTIONS", 11, 0)];
 
 impl Kind {
-    /// The column that sorts it, where nobody has said another.
+    /// The default sort column.
     #[must_use]
     pub fn order(self) -> usize {
         match self {
@@ -183,7 +177,7 @@ impl<'a> Row<'a> {
 }
 
 impl List<'_> {
-    /// What a row is called: those of one list differ in it, and it stays while figures change.
+    /// Identifies a row within its list, independently of its changing values.
     #[must_use]
     pub fn key(&self, row: &Row<'_>) -> String {
         let cells = match self.kind {
@@ -197,7 +191,7 @@ impl List<'_> {
 }
 
 impl Model {
-    /// The lists of a page, the most important one first; an overview has more where there `is_large_screen`.
+    /// The lists of a page, most important first. The overview has more on a large screen.
     #[must_use]
     pub fn lists(&self, page: &Page, is_large_screen: bool) -> Vec<List<'_>> {
         match page {
@@ -300,7 +294,7 @@ impl Model {
         }))
     }
 
-    /// Slow requests and clients, where brokers say anything of them.
+    /// Request latencies and clients, if any broker serves metrics.
     fn recent_lists(&self, of: Option<BrokerId>) -> Vec<List<'_>> {
         let recent = self.recent(of);
         if recent.page.clients.is_empty() {
@@ -379,7 +373,7 @@ impl Model {
     }
 }
 
-/// Where a broker is, or what is wrong with it: said in words.
+/// The broker's address, preceded by its state unless it is up.
 fn address_or_state(broker: &Broker) -> Cow<'_, str> {
     match broker.state() {
         "up" => broker.address.as_str().into(),
@@ -387,7 +381,7 @@ fn address_or_state(broker: &Broker) -> Cow<'_, str> {
     }
 }
 
-/// A group's state in a word that fits its column.
+/// Shortens a group state to fit its column.
 fn state(state: &str) -> &str {
     match state {
         "PreparingRebalance" | "CompletingRebalance" | "Assigning" | "Reconciling" => "rebalancing",

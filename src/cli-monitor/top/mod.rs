@@ -1,7 +1,8 @@
-//! `klamm top`: a cluster as it lives, in the terminal.
+//! `klamm top`: a live view of a cluster in the terminal.
 //!
-//! `watch.rs` asks the cluster and keeps `model.rs`, what is known. `lists.rs` makes of it what there is to see, `view.rs`
-//! takes the keys, `draw.rs` draws in a `frame.rs`, and `screen.rs` has the terminal. `report.rs` prints the same for programs.
+//! `poller` queries the cluster and updates the `model`. `lists` builds tables from the model, `view` handles keys,
+//! `draw` renders within a `frame`, and `screen` owns the terminal. `report` prints the same data as JSON or plain
+//! tables.
 
 mod broker_metrics;
 mod cells;
@@ -25,9 +26,9 @@ use klamm_cli_base::output::Output;
 use klamm_types::parse_duration;
 use poller::Poller;
 
-/// How long a broker may be silent before another one is asked.
+/// How long to wait for one broker before trying another.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(2);
-/// So many rounds are left out at most before the first one that is printed.
+/// The maximum number of rounds to skip before the first output.
 const UNMEASURED_MAX: u64 = 5;
 
 /// Monitor a cluster live: brokers, topics by rate, groups by lag, and under-replicated partitions.
@@ -70,10 +71,7 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Watches the cluster.
-///
-/// # Errors
-/// Where no broker answers at the beginning. Later that is shown.
+/// Fails if no broker responds at startup. Later outages are shown on the screen.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster_with(output, |options| {
@@ -92,7 +90,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Prints rounds. The first one is left out, and those after it in which nobody knows yet how fast everything is.
+/// Skips the first round, and further ones until all rates are known.
 async fn print(args: &Args, poller: &Poller, output: &mut Output) -> anyhow::Result<Exit> {
     let mut rounds = poller.rounds();
     let count = args.count.unwrap_or(if args.json { u64::MAX } else { 1 });

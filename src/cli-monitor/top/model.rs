@@ -1,5 +1,5 @@
-//! What is known of a cluster, from one answer after the other: who leads, how fast logs grow, how far groups are behind.
-//! It knows no clock and no socket: who has asked says when the answer came.
+//! The cluster state that `top` shows, updated from each response: leaders, log growth rates and group lag. It has no
+//! clock and does no I/O; the caller supplies the time of each response.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,149 +15,138 @@ use klamm_types::{BrokerId, TopicPartition};
 
 use super::broker_metrics::BrokerMetrics;
 
-/// So many sums are remembered, the last one behind the others.
+/// The number of samples in the rate history.
 const HISTORY: usize = 120;
-/// Groups commit at least so often while they read: Kafka's clients every 5 seconds.
+/// An active group commits at least this often. Kafka's clients do so every 5 seconds.
 const STEP_MAX: Duration = Duration::from_secs(15);
 
-/// A cluster, as far as it is known.
 #[derive(Debug, Default)]
 pub struct Model {
     pub cluster_id: Option<String>,
-    /// The active controller, where brokers tell.
+    /// The active controller, if the brokers report it.
     pub controller: Option<BrokerId>,
-    /// Where no broker answers: what is known is from before.
+    /// Set while no broker responds; all other data is then stale.
     pub silence: Option<Outage>,
     pub brokers: BTreeMap<BrokerId, Broker>,
     pub topics: BTreeMap<String, Topic>,
     pub groups: BTreeMap<String, Group>,
     pub sums: Sums,
-    /// Records a second, of all topics.
+    /// Records per second over all topics, oldest first.
     pub history: VecDeque<f64>,
 }
 
-/// A cluster of which nobody answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
-    /// When somebody did for the last time, in milliseconds since the Unix epoch.
+    /// The time of the last response, in milliseconds since the Unix epoch.
     pub since_ms: i64,
-    /// When nobody did, as far as is known.
+    /// The time of the latest failed round.
     pub until_ms: i64,
-    /// What is wrong, as far as that is known.
     pub why: String,
 }
 
-/// A figure that grows, and how fast.
+/// An increasing value and its rate.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Counter {
     last: Option<(Duration, i64)>,
     rate: Option<f64>,
 }
 
-/// What partitions come to together.
+/// Totals over a set of partitions.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub struct Sums {
     pub partitions: usize,
-    /// Partitions with replicas that are not in sync.
     pub under_replicated: usize,
-    /// Partitions without a leader.
     pub leaderless: usize,
-    /// Records a second.
+    /// Records per second.
     pub records: Option<f64>,
-    /// Bytes a second, as the leaders store them.
+    /// Bytes per second, as stored by the leaders.
     pub bytes: Option<f64>,
-    /// Bytes of the leaders' copies.
+    /// Total size of the leader replicas.
     pub size: Option<f64>,
 }
 
-/// One broker.
 #[derive(Debug, Clone, Default)]
 pub struct Broker {
-    /// Where it says that it is; empty where it has never been there.
+    /// The advertised address; empty if the broker was never seen.
     pub address: String,
-    /// Whether the cluster knows it only as somebody who has replicas.
+    /// The broker is absent from the metadata but still has replicas assigned.
     pub is_down: bool,
-    /// Why it does not answer, where that is so.
+    /// The error of the last poll, if it failed.
     pub silence: Option<String>,
     pub dirs: Vec<Dir>,
-    /// What it leads.
+    /// Totals of the partitions that it leads.
     pub leads: Sums,
-    /// Its own replicas that are not in sync.
+    /// The number of its replicas that are outside the ISR.
     pub under_replicated: usize,
-    /// Its page of metrics, where it has one: the last one, and what came between the last two.
+    /// The last scrape of its metrics. `recent` is the difference between the last two.
     pub page: Option<(Duration, BrokerMetrics)>,
     pub recent: Option<Recent>,
 }
 
-/// What a broker says of its clients and their requests, over a while.
+/// A broker's client and request metrics over an interval.
 #[derive(Debug, Clone, Default)]
 pub struct Recent {
     pub seconds: f64,
     pub page: BrokerMetrics,
 }
 
-/// One log directory of a broker.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Dir {
     pub path: String,
     pub error: Option<String>,
     pub replicas: usize,
-    /// Bytes of its logs.
+    /// Total size of its logs, in bytes.
     pub size: i64,
-    /// Size of its file system, where the broker tells.
+    /// Size of the file system, if the broker reports it.
     pub total: Option<i64>,
-    /// What of that is free, where the broker tells.
+    /// Free space, if the broker reports it.
     pub free: Option<i64>,
 }
 
-/// One topic.
 #[derive(Debug, Clone)]
 pub struct Topic {
     pub known: Arc<TopicMetadata>,
-    /// By partition number.
+    /// Indexed by partition number.
     pub figures: Vec<PartitionStats>,
     pub sums: Sums,
 }
 
-/// What is measured of a partition.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PartitionStats {
     pub start: Option<i64>,
     /// The high watermark.
     pub end: Counter,
-    /// Bytes of the leader's copy.
+    /// Size of the leader replica.
     pub size: Counter,
 }
 
-/// One consumer group.
 #[derive(Debug, Clone, Default)]
 pub struct Group {
-    /// Kafka's word.
+    /// Kafka's name for the state.
     pub state: String,
     pub coordinator: Option<BrokerId>,
-    /// Whether it is of a kind that commits offsets.
+    /// Whether this type of group commits offsets.
     pub has_offsets: bool,
     /// A share group has start offsets instead.
     pub is_share: bool,
-    /// When its offsets were heard last.
+    /// When its offsets were last fetched.
     pub updated_at: Option<Duration>,
     pub partitions: BTreeMap<TopicPartition, GroupPartition>,
-    /// Who is in it, where somebody has looked.
+    /// Fetched only while the group's page is open.
     pub members: Vec<MemberView>,
 }
 
-/// How far a group is in a partition.
 #[derive(Debug, Clone, Default)]
 pub struct GroupPartition {
     pub committed: Counter,
-    /// How many offsets it has still to read; unknown where the log does not go that far.
+    /// `None` if the end offset is unknown.
     pub lag: Option<i64>,
-    /// How long the first of them has been waiting, in seconds.
+    /// The time lag in seconds.
     pub behind: Option<f64>,
 }
 
 impl Counter {
-    /// Takes the next value. What has shrunk was cut: its growth is what it was before.
+    /// Records a sample. A decrease means that the log was truncated or trimmed, so the previous rate is kept.
     pub fn observe(&mut self, at: Duration, value: i64) {
         if let Some((then, before)) = self.last {
             let seconds = at.saturating_sub(then).as_secs_f64();
@@ -171,7 +160,7 @@ impl Counter {
         self.last = Some((at, value));
     }
 
-    /// Takes the next value of something that grows in steps: between two of them it does not stand still.
+    /// Records a sample of a value that advances in steps, so that the rate does not drop to zero between steps.
     fn observe_step(&mut self, at: Duration, value: i64) {
         let is_between = |(then, before)| value == before && at.saturating_sub(then) < STEP_MAX;
         if !self.last.is_some_and(is_between) {
@@ -179,13 +168,12 @@ impl Counter {
         }
     }
 
-    /// The last value.
     #[must_use]
     pub fn value(&self) -> Option<i64> {
         self.last.map(|(_, value)| value)
     }
 
-    /// So much a second, between the last two values.
+    /// Per second, between the last two samples.
     #[must_use]
     pub fn rate(&self) -> Option<f64> {
         self.rate
@@ -203,7 +191,7 @@ impl Sums {
         self.partitions += 1;
         self.under_replicated += usize::from(is_under_replicated(partition));
         self.leaderless += usize::from(partition.leader.is_none());
-        // Without a leader nothing grows, whatever it did before.
+        // A partition without a leader does not grow, whatever its last rate was.
         if partition.leader.is_some() {
             add(&mut self.records, figures.end.rate());
             add(&mut self.bytes, figures.size.rate());
@@ -221,19 +209,18 @@ impl Sums {
     }
 }
 
-/// Whether a replica is missing among those in sync.
 #[must_use]
 pub fn is_under_replicated(partition: &PartitionMetadata) -> bool {
     missing(partition).next().is_some()
 }
 
-/// The replicas that are not in sync.
+/// The replicas outside the ISR.
 pub fn missing(partition: &PartitionMetadata) -> impl Iterator<Item = BrokerId> {
     partition.replicas.iter().filter(|replica| !partition.in_sync.contains(replica)).copied()
 }
 
 impl Broker {
-    /// `up`, `silent` where it does not answer, or `down` where the cluster misses it.
+    /// `up`, `silent` if it does not respond, or `down` if it is absent from the metadata.
     #[must_use]
     pub fn state(&self) -> &'static str {
         match (self.is_down, &self.silence) {
@@ -243,15 +230,13 @@ impl Broker {
         }
     }
 
-    /// The share of its disks that is free, where it tells.
+    /// The free fraction of its fullest disk.
     #[must_use]
     pub fn free(&self) -> Option<f64> {
         let known = || self.dirs.iter().filter_map(|dir| Some((dir.free?, dir.total?)));
-        // The fullest disk is the one that matters.
         known().map(|(free, total)| free as f64 / total.max(1) as f64).min_by(f64::total_cmp)
     }
 
-    /// Bytes of its logs.
     #[must_use]
     pub fn size(&self) -> Option<f64> {
         let size = self.dirs.iter().map(|dir| dir.size as f64).sum();
@@ -260,7 +245,6 @@ impl Broker {
 }
 
 impl Topic {
-    /// Its partitions with what was measured of them.
     pub fn partitions(&self) -> impl Iterator<Item = (&PartitionMetadata, PartitionStats)> {
         self.known.partitions.iter().map(|partition| {
             let at = usize::try_from(partition.partition).unwrap_or(usize::MAX);
@@ -269,8 +253,8 @@ impl Topic {
     }
 }
 
-/// How many records are still to be read in these partitions; unknown where there is none, or something of it is unknown: a
-/// smaller sum would be taken for good news.
+/// The total lag; `None` if there are no partitions or any lag is unknown, because a partial sum would look like an
+/// improvement.
 #[must_use]
 pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f64> {
     let mut lags = places.map(|place| place.lag).peekable();
@@ -279,13 +263,12 @@ pub fn lag_in<'p>(places: impl Iterator<Item = &'p GroupPartition>) -> Option<f6
 }
 
 impl Group {
-    /// How many records it has still to read.
     #[must_use]
     pub fn lag(&self) -> Option<f64> {
         lag_in(self.partitions.values())
     }
 
-    /// How long the oldest of them has been waiting.
+    /// The largest time lag, in seconds.
     #[must_use]
     pub fn behind(&self) -> Option<f64> {
         let ages = self.partitions.values().map(|place| place.behind);
@@ -293,7 +276,7 @@ impl Group {
         ages.flatten().max_by(f64::total_cmp).filter(|_| is_known)
     }
 
-    /// How many records it reads a second.
+    /// The rate at which its committed offsets advance, per second.
     #[must_use]
     pub fn reads(&self) -> Option<f64> {
         self.partitions.values().filter_map(|place| place.committed.rate()).reduce(|a, b| a + b)
@@ -301,7 +284,7 @@ impl Group {
 }
 
 impl Model {
-    /// Takes brokers, topics and leaders. Who is gone but has replicas is down.
+    /// A broker that is absent from `metadata` but has replicas is marked as down.
     pub fn update_metadata(&mut self, metadata: &ClusterMetadata) {
         self.silence = None;
         self.cluster_id.clone_from(&metadata.cluster_id);
@@ -310,7 +293,7 @@ impl Model {
             if known.error != ErrorCode::None {
                 continue;
             }
-            // A new topic of an old name begins anew.
+            // A recreated topic starts with fresh statistics.
             let mut topic =
                 topics.remove(name).filter(|topic| topic.known.id == known.id).unwrap_or_else(|| Topic {
                     known: Arc::clone(known),
@@ -338,7 +321,7 @@ impl Model {
         self.brokers.retain(|id, broker| !broker.is_down || has_replicas(id));
     }
 
-    /// Whether it is known of every partition how fast it grows, as far as somebody can say that.
+    /// Whether the rate of every partition with a responsive leader is known.
     #[must_use]
     pub fn is_measured(&self) -> bool {
         let is_up = |id: BrokerId| self.brokers.get(&id).is_some_and(|broker| broker.state() == "up");
@@ -350,12 +333,10 @@ impl Model {
         led.all(|(_, figures)| figures.end.rate().is_some())
     }
 
-    /// Takes the ends of logs, as their leader says them.
     pub fn update_end_offsets(&mut self, at: Duration, response: &ListOffsetsResponse) {
         self.update_offsets(response, |figures, offset| figures.end.observe(at, offset));
     }
 
-    /// Takes the first offsets of logs.
     pub fn update_start_offsets(&mut self, response: &ListOffsetsResponse) {
         self.update_offsets(response, |figures, offset| figures.start = Some(offset));
     }
@@ -373,7 +354,6 @@ impl Model {
         }
     }
 
-    /// Takes the log directories of a broker.
     pub fn update_log_dirs(&mut self, at: Duration, id: BrokerId, dirs: &[LogDir]) {
         for replica in dirs.iter().flat_map(|dir| &dir.replicas).filter(|replica| !replica.is_future) {
             let Some(topic) = self.topics.get_mut(replica.partition.topic.as_str()) else { continue };
@@ -396,7 +376,6 @@ impl Model {
         }
     }
 
-    /// Takes that no broker answers.
     pub fn record_outage(&mut self, silence: Outage) {
         let brokers: Vec<BrokerId> = self.brokers.keys().copied().collect();
         for id in brokers {
@@ -406,7 +385,7 @@ impl Model {
         self.sum_up();
     }
 
-    /// Takes whether a broker answers. How fast anything is that only a silent one would know, nobody knows.
+    /// Records a broker's poll result. After an error, the rates that depend on that broker become unknown.
     pub fn update_broker_error(&mut self, id: BrokerId, silence: Option<String>) {
         if silence.is_some() {
             for topic in self.topics.values_mut() {
@@ -426,7 +405,6 @@ impl Model {
         }
     }
 
-    /// Takes a broker's page of metrics.
     pub fn update_metrics(&mut self, at: Duration, id: BrokerId, page: BrokerMetrics) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
         if let Some((then, before)) = &broker.page {
@@ -436,7 +414,7 @@ impl Model {
         broker.page = Some((at, page));
     }
 
-    /// What brokers say together, or one of them.
+    /// The recent metrics of one broker, or the sum over all.
     #[must_use]
     pub fn recent(&self, of: Option<BrokerId>) -> Recent {
         let brokers =
@@ -449,19 +427,19 @@ impl Model {
         all
     }
 
-    /// Takes the groups that a broker coordinates.
+    /// Replaces the groups of one coordinator.
     pub fn update_groups(&mut self, coordinator: BrokerId, listed: &[ListedGroup]) {
         let known = std::mem::take(&mut self.groups).into_iter();
         let (mut before, mut groups): (BTreeMap<String, Group>, BTreeMap<String, Group>) =
             known.partition(|(_, group)| group.coordinator == Some(coordinator));
         for one in listed {
-            // One that has moved takes along what is known of it.
+            // A group that has moved to this coordinator keeps its statistics.
             let known = before.remove(&*one.group_id).or_else(|| groups.remove(&*one.group_id));
             let mut group = known.unwrap_or_default();
             group.state = one.group_state.to_string();
             group.coordinator = Some(coordinator);
             let kind = one.group_type.to_ascii_lowercase();
-            // Connect's workers and their like form groups too; they commit nothing there.
+            // Kafka Connect workers and similar clients also form groups, but commit no offsets in them.
             group.has_offsets = matches!(kind.as_str(), "" | "classic" | "consumer")
                 && matches!(&*one.protocol_type, "" | "consumer");
             group.is_share = kind == "share";
@@ -470,12 +448,12 @@ impl Model {
         self.groups = groups;
     }
 
-    /// Takes what a group has committed: all of it.
+    /// Replaces all committed offsets of a group.
     pub fn update_committed(&mut self, at: Duration, name: &str, committed: &[(TopicPartition, i64)]) {
         let Some(group) = self.groups.get_mut(name) else { return };
         let mut before = std::mem::take(&mut group.partitions);
         for (partition, offset) in committed {
-            // What is committed for a topic that is gone is behind nothing.
+            // Offsets of deleted topics have no lag.
             let Some(topic) = self.topics.get(partition.topic.as_str()) else { continue };
             let at_index = usize::try_from(partition.partition).unwrap_or(usize::MAX);
             let Some(figures) = topic.figures.get(at_index) else { continue };
@@ -493,7 +471,7 @@ impl Model {
         group.updated_at = Some(at);
     }
 
-    /// Takes where a share group starts, and how much behind that it has not finished.
+    /// Updates a share group's start offsets and lag.
     pub fn update_share_offsets(&mut self, at: Duration, name: &str, offsets: &ShareOffsets) {
         let starts =
             offsets.iter().filter_map(|(partition, found)| Some((partition.clone(), found.ok()?.start?)));
@@ -508,7 +486,7 @@ impl Model {
         }
     }
 
-    /// Where groups have something to read, at most so often: in these groups, or where none are named, in all.
+    /// Up to `most` positions with a lag, in `groups`, or in all groups if that is empty.
     #[must_use]
     pub fn positions(&self, groups: &[String], most: usize) -> Vec<(String, Position)> {
         let wanted = self.groups.iter().filter(|(name, _)| groups.is_empty() || groups.contains(name));
@@ -528,7 +506,6 @@ impl Model {
         behind.filter_map(position).take(most).collect()
     }
 
-    /// Takes how long the first record behind a group's position has been waiting.
     pub fn update_time_lag(&mut self, name: &str, position: &Position, seconds: Option<f64>) {
         let place = self.groups.get_mut(name).and_then(|group| group.partitions.get_mut(&position.partition));
         if let Some(place) = place.filter(|place| place.committed.value() == position.committed) {
@@ -536,14 +513,13 @@ impl Model {
         }
     }
 
-    /// Takes who is in a group.
     pub fn update_members(&mut self, name: &str, members: Vec<MemberView>) {
         if let Some(group) = self.groups.get_mut(name) {
             group.members = members;
         }
     }
 
-    /// Adds up what was heard since the last time.
+    /// Recomputes the totals and appends to the rate history.
     pub fn sum_up(&mut self) {
         for broker in self.brokers.values_mut() {
             (broker.leads, broker.under_replicated) = (Sums::default(), 0);

@@ -1,8 +1,8 @@
-//! Asks a cluster again and again, and keeps the [`Model`] that it comes to.
+//! Polls a cluster and keeps the [`Model`] up to date.
 //!
-//! A round asks every broker at once, each for what it alone knows. One that is slow holds up nobody: the round ends
-//! without it, and it is asked again when it has answered. What takes long is asked for seldom, so that a cluster of any
-//! size spends a small share of its time on us.
+//! Each round queries all brokers concurrently. A slow broker does not delay the others: the round ends without it, and
+//! it is polled again once it has responded. Expensive requests are sent less often, so that monitoring takes only a
+//! small share of a broker's time on a cluster of any size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -30,28 +30,29 @@ use super::broker_metrics::BrokerMetrics;
 use super::model::{Model, Outage};
 
 const METADATA_LOG: &str = "__cluster_metadata";
-/// The first answer of a round is late after this, or so many times what the one before it took: the others are asked
-/// without it.
+/// A round continues without its Metadata response after this time, or after `LATE_TIMES` the previous latency if that
+/// is longer.
 const LATE: Duration = Duration::from_millis(500);
 const LATE_TIMES: u32 = 3;
-/// Of a broker's time a question may take one part in so many.
+/// Each kind of request may use at most 1/`SHARE` of a broker's time.
 const SHARE: u32 = 20;
-/// The beginnings of logs move seldom.
+/// Log start offsets rarely change.
 const STARTS_EVERY: Duration = Duration::from_secs(10);
-/// The second round comes soon: before it nobody knows how fast anything is.
+/// The second round follows quickly, because rates need two samples.
 const FIRST_ROUND: Duration = Duration::from_secs(1);
-/// Where a broker serves its metrics changes with a restart alone, and a page that does not come soon is left out.
+/// A broker's metrics listener changes only with a restart.
 const CONFIG_EVERY: Duration = Duration::from_secs(60);
 const METRICS_TIMEOUT: Duration = Duration::from_secs(1);
-/// The page of a broker with some ten thousand partitions.
+/// Enough for a broker with tens of thousands of partitions.
 const PAGE_BYTES_MAX: usize = 64 << 20;
-/// So many partitions are looked into for the age of what groups have not read.
+/// The maximum number of partitions whose time lag is looked up per round.
 const POSITIONS_MAX: usize = 500;
-/// So many groups, or a tenth of all, are asked about in a round, and at first so many.
+/// Each round refreshes a tenth of the groups but at least `GROUPS_AT_LEAST`, or up to `GROUPS_AT_FIRST` that were
+/// never fetched.
 const GROUPS_AT_LEAST: usize = 20;
 const GROUPS_AT_FIRST: usize = 200;
 
-/// What somebody looks at: that is asked about in every round.
+/// What is on the screen, which is refreshed in every round.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Focus {
     /// The groups on the screen.
@@ -61,7 +62,7 @@ pub struct Focus {
     pub is_paused: bool,
 }
 
-/// A cluster under observation. The clones share what is known.
+/// Clones share the model.
 #[derive(Clone)]
 pub struct Poller {
     cluster: Cluster,
@@ -74,7 +75,7 @@ pub struct Poller {
 }
 
 impl Poller {
-    /// Begins when [`Poller::run`] is polled.
+    /// Polling starts with [`Poller::run`].
     #[must_use]
     pub fn new(cluster: Cluster, interval: Duration) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
@@ -90,25 +91,23 @@ impl Poller {
         }
     }
 
-    /// What is known by now.
     #[must_use]
     pub fn model(&self) -> &Mutex<Model> {
         &self.model
     }
 
-    /// The time of day, in milliseconds since the Unix epoch.
+    /// Milliseconds since the Unix epoch.
     #[must_use]
     pub fn now_ms(&self) -> i64 {
         self.clock.now_ms()
     }
 
-    /// Changes with every round: how many have ended.
+    /// The number of completed rounds.
     #[must_use]
     pub fn rounds(&self) -> watch::Receiver<u64> {
         self.rounds.subscribe()
     }
 
-    /// Says what is looked at.
     pub fn set_focus(&self, focus: Focus) {
         let mut known = self.focus.lock();
         if *known != focus {
@@ -120,7 +119,7 @@ impl Poller {
         }
     }
 
-    /// Asks, round after round, for as long as it is polled.
+    /// Polls until the future is dropped.
     pub async fn run(self) -> Infallible {
         let (mut idle, mut busy): (BTreeMap<BrokerId, BrokerPoll>, BTreeSet<BrokerId>) = Default::default();
         let (mut running, mut first) = (JoinSet::new(), MetadataPoll::new(self.now_ms()));
@@ -171,7 +170,7 @@ impl Poller {
         }
     }
 
-    /// Waits for the next round; what is newly wished for is not left to that.
+    /// Waits for the next round, but handles focus changes immediately.
     async fn rest(&self, until: Duration) {
         loop {
             let is_paused = self.focus.lock().is_paused;
@@ -185,7 +184,7 @@ impl Poller {
         }
     }
 
-    /// Who leads the metadata log. Metadata names any broker there, which would hand on what only the controller decides.
+    /// Uses DescribeQuorum, because the controller id in Metadata is an arbitrary broker that forwards requests.
     async fn poll_controller(&self) {
         let log = PartitionData::default();
         let topic =
@@ -202,7 +201,7 @@ impl Poller {
         }
     }
 
-    /// How long the records have been waiting that groups have not read yet.
+    /// Updates the groups' time lag.
     async fn poll_ages(&self) {
         let shown = self.focus.lock().groups.clone();
         let (names, positions): (Vec<String>, Vec<Position>) =
@@ -224,33 +223,33 @@ impl Poller {
             found = groups::describe(&self.cluster, &name) => if let Ok(Some(view)) = found {
                 self.model.lock().update_members(&name, view.members);
             },
-            // A coordinator that is silent holds up no round.
+            // An unresponsive coordinator must not delay the round.
             () = self.clock.wait(FIRST_ROUND) => {}
         }
     }
 }
 
-/// The first question of a round, which any broker can answer.
+/// The Metadata request that starts each round, which any broker can serve.
 struct MetadataPoll {
-    /// It may be under way for several rounds.
+    /// It may stay in flight for several rounds.
     pending: JoinSet<Result<(), ClientError>>,
-    /// When it was put, and how long the last answer took.
+    /// When the request was sent.
     begun: Duration,
     last_latency: Duration,
-    /// When any question was answered for the last time, in milliseconds since the Unix epoch.
+    /// When any request last succeeded, in milliseconds since the Unix epoch.
     last_response_ms: i64,
-    /// Why this one was not.
+    /// The last error.
     why: String,
 }
 
 impl MetadataPoll {
-    /// For a cluster that has answered just now.
+    /// `last_response_ms` is the time of the initial connection.
     fn new(last_response_ms: i64) -> Self {
         let (begun, last_latency, why) = (Duration::ZERO, Duration::ZERO, "connection lost".to_owned());
         Self { pending: JoinSet::new(), begun, last_latency, last_response_ms, why }
     }
 
-    /// Puts it, or waits on for its answer; whether that is there before it is late.
+    /// Sends the request unless one is in flight. Returns whether a response arrived in time.
     async fn poll(&mut self, poller: &Poller) -> bool {
         let clock = &poller.clock;
         let now = clock.elapsed();
@@ -281,28 +280,28 @@ impl MetadataPoll {
     }
 }
 
-/// When something is to be asked again.
+/// When a request is next due.
 #[derive(Debug, Clone, Copy, Default)]
 struct Schedule {
     next: Duration,
-    /// Whether it was asked more than once: before that nobody knows how fast anything is.
+    /// Whether it was sent before. The second request is not delayed, because rates need two samples.
     is_known: bool,
 }
 
 impl Schedule {
-    /// Whether it is time. A round may begin a little early.
+    /// Allows for a round that starts slightly early.
     fn is_due(self, now: Duration) -> bool {
         now + Duration::from_millis(100) >= self.next
     }
 
-    /// The answer to the question that was put at `begun` came at `now`.
+    /// Schedules the next request, given that this one was sent at `begun` and completed at `now`.
     fn took(&mut self, begun: Duration, now: Duration, least: Duration) {
         let share = if std::mem::replace(&mut self.is_known, true) { (now - begun) * SHARE } else { least };
         self.next = begun + least.max(share);
     }
 }
 
-/// What one broker is asked for, and when.
+/// The request schedules of one broker.
 #[derive(Debug, Clone, Default)]
 struct BrokerPoll {
     ends: Schedule,
@@ -311,12 +310,12 @@ struct BrokerPoll {
     groups: Schedule,
     config: Schedule,
     page: Schedule,
-    /// Where its page of metrics is.
+    /// The URL of its metrics.
     metrics: Option<Url>,
 }
 
 impl BrokerPoll {
-    /// Puts those that are due.
+    /// Sends the requests that are due.
     async fn poll(mut self, poller: Poller, id: BrokerId, every: Duration) -> (BrokerId, Self) {
         let outcome = self.send_due(&poller, id, every).await;
         let silence = outcome.err().map(|error| error.to_string());
@@ -373,7 +372,8 @@ impl BrokerPoll {
     }
 }
 
-/// Where a broker of klamm serves metrics. Nobody else's host is asked than the one where the broker itself is.
+/// The metrics URL of a klamm broker. Only the port is taken from its configuration, so no host other than the broker's
+/// is contacted.
 async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, ClientError> {
     let resource = DescribeConfigsResource {
         resource_type: ConfigResourceType::Broker.id(),
@@ -395,7 +395,7 @@ async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, Clie
     }))
 }
 
-/// An answer; `None` where the broker answers that we may not know, or that it does not.
+/// Maps an error response, such as an authorization failure, to `None`.
 fn allowed<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
     match response {
         Err(ClientError::Broker(_)) => Ok(None),
@@ -403,7 +403,7 @@ fn allowed<T>(response: Result<T, ClientError>) -> Result<Option<T>, ClientError
     }
 }
 
-/// Where the logs begin or end that a broker leads.
+/// A ListOffsets request for the partitions that `leader` leads.
 fn led_by(model: &Model, leader: BrokerId, timestamp: i64) -> ListOffsetsRequest {
     let topics = model.topics.iter().filter_map(|(name, topic)| {
         let led = topic.known.partitions.iter().filter(|partition| partition.leader == Some(leader));
@@ -423,7 +423,7 @@ fn led_by(model: &Model, leader: BrokerId, timestamp: i64) -> ListOffsetsRequest
 }
 
 impl Poller {
-    /// The groups that a broker coordinates, and what some of them have committed.
+    /// Lists a coordinator's groups, and fetches the offsets of some of them.
     async fn poll_groups(&self, id: BrokerId) -> Result<(), ClientError> {
         let response = self.cluster.send(id, &ListGroupsRequest::default()).await?;
         if response.error_code != 0 {
@@ -443,7 +443,7 @@ impl Poller {
         let committed = self.cluster.committed_in(id, &chosen).await?;
         let (now, mut model) = (self.clock.elapsed(), self.model.lock());
         for (name, found) in committed {
-            // What a group may not be asked for stays unknown.
+            // The offsets of an unauthorized group stay unknown.
             let Ok(found) = found else { continue };
             let offsets =
                 found.into_iter().filter_map(|(one, committed)| Some((one, committed.ok()?.offset)));
@@ -453,7 +453,7 @@ impl Poller {
     }
 }
 
-/// The groups that are asked about now: those on the screen, and of the others those that were not for longest.
+/// The groups to refresh: those on the screen, and the least recently updated of the others.
 fn choose(model: &Model, coordinator: BrokerId, shown: &[String]) -> Vec<Str> {
     let ours = model
         .groups

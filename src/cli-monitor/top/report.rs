@@ -1,4 +1,4 @@
-//! What is known, for programs and for paper: one JSON object a round, or plain tables.
+//! Non-interactive output: one JSON object per round, or plain tables.
 
 use klamm_cli_base::output::{Output, Table};
 use klamm_types::BrokerId;
@@ -9,7 +9,6 @@ use super::lists::{Column, List, Page};
 use super::model::{Broker, Group, Model, Sums, is_under_replicated, missing};
 use super::view::View;
 
-/// The whole cluster as one object.
 #[must_use]
 pub fn as_json(model: &Model, now_ms: i64) -> Value {
     let brokers = model.brokers.iter().map(|(id, broker)| broker_json(*id, broker));
@@ -116,7 +115,7 @@ fn extend(object: &mut Value, more: Value) {
     }
 }
 
-/// No clock is as exact as the division.
+/// Rounds to one decimal; the measurements are not more precise than that.
 fn rounded(figure: Option<f64>) -> Option<f64> {
     figure.map(|figure| (figure * 10.0).round() / 10.0)
 }

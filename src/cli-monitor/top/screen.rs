@@ -1,4 +1,4 @@
-//! The terminal: taken over, drawn on, and given back as it was, however the program ends.
+//! Owns the terminal: enters raw mode, draws, and restores it however the program exits.
 
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
@@ -27,7 +27,7 @@ use super::model::Model;
 use super::poller::Poller;
 use super::view::{Action, View};
 
-/// Shows the cluster until somebody quits.
+/// Runs the interactive display until the user quits.
 pub async fn show(poller: &Poller) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
     let (mut resized, mut stopped) = (listen(Number::SIGWINCH)?, listen(Number::SIGTSTP)?);
@@ -48,7 +48,7 @@ pub async fn show(poller: &Poller) -> anyhow::Result<Exit> {
             _ = rounds.changed() => Action::Draw,
             _ = resized.recv() => Action::Draw,
             _ = stopped.recv() => Action::Suspend,
-            // It was stopped without being asked, and others have used the terminal since.
+            // The process was stopped by SIGSTOP, and other programs may have used the terminal since.
             _ = continued.recv() => {
                 screen.enter()?;
                 Action::Draw
@@ -66,8 +66,7 @@ fn listen(number: Number) -> io::Result<Signal> {
     signal(SignalKind::from_raw(number as i32))
 }
 
-/// What is typed, read by a thread of its own: nothing else waits for it. Where stdin is no terminal, as in a pipe, the keys
-/// come from the one that the process belongs to.
+/// Reads keys on a dedicated thread. If stdin is not a terminal, they come from the controlling terminal.
 fn read_keys() -> io::Result<mpsc::UnboundedReceiver<Vec<Key>>> {
     let mut terminal: Box<dyn io::Read + Send> = match io::stdin().is_terminal() {
         true => Box::new(io::stdin()),
@@ -87,7 +86,7 @@ fn read_keys() -> io::Result<mpsc::UnboundedReceiver<Vec<Key>>> {
     Ok(receiver)
 }
 
-/// Takes keys, each on what the ones before it have made of the screen.
+/// Applies keys in order, each to the screen that the previous ones produced.
 fn press(poller: &Poller, view: &mut View, keys: &[Key], screen: &Screen) -> Action {
     let model = poller.model().lock();
     for &key in keys {
@@ -99,14 +98,14 @@ fn press(poller: &Poller, view: &mut View, keys: &[Key], screen: &Screen) -> Act
     Action::Draw
 }
 
-/// The lists of the page, as they are shown on such a screen.
+/// The current page's lists, filtered and sorted.
 fn arranged<'a>(model: &'a Model, view: &View, screen: Rect) -> Vec<List<'a>> {
     let mut lists = model.lists(view.page(), is_large(screen));
     view.arrange(&mut lists);
     lists
 }
 
-/// A terminal that shows our screen until this is dropped. A panic gives it back before it is said.
+/// Restores the terminal when dropped, and before a panic message is printed.
 struct Screen {
     shown: Buffer,
 }
@@ -123,7 +122,7 @@ impl Screen {
         Ok(screen)
     }
 
-    /// Takes the terminal, whatever others have done to it.
+    /// Sets up the terminal and forces a full redraw.
     fn enter(&mut self) -> io::Result<()> {
         terminal::enable_raw_mode()?;
         self.shown = Buffer::default();
@@ -149,7 +148,7 @@ impl Screen {
         Ok(())
     }
 
-    /// Stops until the shell continues us. Where no shell could, nothing happens.
+    /// Suspends the process until SIGCONT. Does nothing if there is no job control shell to resume it.
     async fn suspend(&mut self, continued: &mut Signal) -> io::Result<()> {
         if getsid(None).is_ok_and(|session| session == getpgrp()) {
             return Ok(());
@@ -167,13 +166,13 @@ impl Drop for Screen {
     }
 }
 
-/// Gives the terminal back. Where it is gone there is nothing to give.
+/// Restores the terminal. Errors are ignored, because it may be gone.
 fn leave() {
     let _ = execute!(io::stdout(), Show, LeaveAlternateScreen);
     let _ = terminal::disable_raw_mode();
 }
 
-/// What a terminal is told that shows `before`, to show `now`.
+/// The escape sequences that update the screen from `before` to `now`.
 fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let blank = Buffer::empty(now.area);
@@ -201,7 +200,7 @@ fn changes(before: &Buffer, now: &Buffer) -> Result<String, fmt::Error> {
     Ok(out)
 }
 
-/// Lets what follows stand out. Colours are the terminal's own, but for what is wrong: that is red.
+/// The only color used is red, for problems.
 fn write_style(style: Style, out: &mut String) -> fmt::Result {
     let attributes = [
         (Modifier::BOLD, Attribute::Bold),
@@ -213,7 +212,7 @@ fn write_style(style: Style, out: &mut String) -> fmt::Result {
     for (_, attribute) in attributes.into_iter().filter(|(modifier, _)| style.has_modifier(*modifier)) {
         SetAttribute(attribute).write_ansi(out)?;
     }
-    // Where NO_COLOR is set this says nothing.
+    // This writes nothing if NO_COLOR is set.
     if style.fg == ALERT.fg { SetForegroundColor(Color::DarkRed).write_ansi(out) } else { Ok(()) }
 }
 

@@ -1,4 +1,4 @@
-//! A cluster in a few answers, and what is seen of it.
+//! Builds a model from canned responses, and checks the screens and JSON that it produces.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -168,7 +168,7 @@ fn a_rate_is_the_growth_between_two_polls() {
     assert_eq!(growing.rate(), None);
     growing.observe(seconds(3), 150);
     assert_eq!(growing.rate(), Some(25.0));
-    // Retention has cut the log: what comes in is not less for it.
+    // Retention has shrunk the log, which does not lower the produce rate.
     growing.observe(seconds(5), 10);
     assert_eq!((growing.value(), growing.rate()), (Some(10), Some(25.0)));
     growing.observe(seconds(7), 10);
@@ -184,7 +184,7 @@ fn a_group_keeps_its_rate_between_commits() {
     };
     assert_eq!(reads(&mut model, 5, 11_700), Some(1_000.0));
     assert_eq!(reads(&mut model, 8, 12_200), Some(100.0));
-    // Until nothing has come for long.
+    // The rate drops only after a long time without commits.
     assert_eq!(reads(&mut model, 30, 12_200), Some(0.0));
 }
 
@@ -262,7 +262,7 @@ fn a_broker_that_is_gone_is_down_and_its_replicas_are_missing() {
         shown.contains("down kafka3:9092") && shown.contains("10 of 10 partitions not in sync"),
         "{shown}"
     );
-    // Red is never alone.
+    // Red text is always bold too.
     let red = || screen.content().iter().filter(|cell| cell.fg == Color::Red);
     assert!(red().next().is_some() && red().all(|cell| cell.modifier.contains(Modifier::BOLD)));
 }
@@ -330,7 +330,7 @@ fn a_small_screen_has_rows_before_anything_else() {
         "",
     ];
     assert_eq!(text(&screen(&model, &view, 40, 10)), expected.join("\n"));
-    // Where there is no row for each list, there is one list.
+    // If the lists do not all fit, only one is shown.
     let shown = text(&screen(&model, &view, 20, 5));
     assert!(shown.contains("orders        3.0k") && !shown.contains("BROKER"), "{shown}");
     press(&model, &mut view, &[Key::Tab]);

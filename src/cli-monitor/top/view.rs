@@ -1,5 +1,5 @@
-//! What somebody does with the keys, and what the screen shows for it: the page, the order of its lists, the row that is
-//! chosen. It stays with its row when figures change the order.
+//! The interactive state and its key bindings: the current page, sort orders, the filter and the selected row. The
+//! selection follows its row when the order changes.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,14 @@ use super::keys::Key;
 use super::lists::{Kind, List, Page, Row};
 use super::poller::Focus;
 
-/// So many rows a list moves by PageUp and PageDown.
+/// Rows moved by PageUp and PageDown.
 const PAGE_ROWS: isize = 10;
-/// So many groups may be on a screen.
+/// An upper bound on the groups that fit on a screen.
 const GROUPS_SHOWN: usize = 50;
 
-/// What somebody looks at.
 #[derive(Debug)]
 pub struct View {
-    /// The way to the page that is shown, which is the last one; with the list of each that the keys move in, where
-    /// somebody has chosen one.
+    /// The open pages, current one last, each with its focused list if the user chose one.
     page_stack: Vec<(Page, Option<Kind>)>,
     choices: BTreeMap<Kind, Choice>,
     /// Only names that contain this are listed.
@@ -27,21 +25,21 @@ pub struct View {
     pub has_help: bool,
 }
 
-/// What was chosen in a list.
+/// The sort order and selection of one list.
 #[derive(Debug, Clone)]
 struct Choice {
     column: usize,
     is_reversed: bool,
-    /// The chosen row's key; without one it is the first.
+    /// The key of the selected row; `None` selects the first.
     key: Option<String>,
 }
 
-/// What a key asks the program for.
+/// What the event loop must do after a key press.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     Draw,
     Quit,
-    /// To go into the background, as Ctrl-Z asks.
+    /// Ctrl-Z.
     Suspend,
 }
 
@@ -59,19 +57,18 @@ impl Default for View {
 }
 
 impl View {
-    /// The page that is shown.
     #[must_use]
     pub fn page(&self) -> &Page {
         self.page_stack.last().map_or(&Page::Overview, |(page, _)| page)
     }
 
-    /// Whether a filter is to be seen.
+    /// Whether the filter line is shown.
     #[must_use]
     pub fn has_filter(&self) -> bool {
         self.is_typing || !self.filter.is_empty()
     }
 
-    /// Filters and sorts lists as they are to be shown.
+    /// Filters and sorts the lists.
     pub fn arrange(&self, lists: &mut [List<'_>]) {
         let filter = self.filter.to_lowercase();
         for list in lists {
@@ -79,7 +76,7 @@ impl View {
                 list.rows.retain(|row| row.cells.iter().any(|cell| has_text(cell, &filter)));
             }
             let (column, is_reversed) = self.order(list.kind);
-            // Rows come in the order of their names, and equal ones keep it.
+            // Rows arrive sorted by name, and the sort is stable.
             list.rows.sort_by(|a, b| {
                 let order = a.cells[column].order(&b.cells[column]);
                 if is_reversed { order.reverse() } else { order }
@@ -87,13 +84,13 @@ impl View {
         }
     }
 
-    /// The column that a list is sorted by, and whether upside down.
+    /// The sort column, and whether the order is reversed.
     #[must_use]
     pub fn order(&self, kind: Kind) -> (usize, bool) {
         self.choices.get(&kind).map_or((kind.order(), false), |choice| (choice.column, choice.is_reversed))
     }
 
-    /// The list that the keys move in.
+    /// The list that receives navigation keys.
     #[must_use]
     pub fn focus(&self, lists: &[List<'_>]) -> Option<Kind> {
         let has = |kind: &Kind| lists.iter().any(|list| list.kind == *kind);
@@ -106,14 +103,14 @@ impl View {
             .or(lists.first().map(|list| list.kind))
     }
 
-    /// Which of its rows is chosen.
+    /// The index of the selected row.
     #[must_use]
     pub fn chosen(&self, list: &List<'_>) -> usize {
         let key = self.choices.get(&list.kind).and_then(|choice| choice.key.as_ref());
         key.and_then(|key| list.rows.iter().position(|row| list.key(row) == *key)).unwrap_or(0)
     }
 
-    /// What is to be asked about for it.
+    /// What the poller should prioritize for the current screen.
     #[must_use]
     pub fn poll_focus(&self, lists: &[List<'_>]) -> Focus {
         let groups = lists.iter().filter(|list| list.kind == Kind::Groups).flat_map(|list| &list.rows);
@@ -127,7 +124,7 @@ impl View {
         Focus { groups, members_of, is_paused: self.is_paused }
     }
 
-    /// Takes a key; `lists` are what is on the screen.
+    /// Handles a key. `lists` are the lists on the screen.
     pub fn press(&mut self, key: Key, lists: &[List<'_>]) -> Action {
         match key {
             Key::Control('c') => return Action::Quit,
@@ -175,12 +172,12 @@ impl View {
     fn open(&mut self, page: Page) {
         if *self.page() != page {
             self.page_stack.push((page, None));
-            // What was looked for is found.
+            // The filter has served its purpose.
             self.filter.clear();
         }
     }
 
-    /// Back, or out of a filter.
+    /// Clears the filter, or else goes back one page.
     fn leave(&mut self) {
         if !self.filter.is_empty() {
             self.filter.clear();
@@ -205,16 +202,15 @@ impl View {
         self.choices.entry(kind).or_insert_with(|| Choice::of(kind))
     }
 
-    /// Chooses the row that is so much further down.
     fn move_selection(&mut self, lists: &[List<'_>], by: isize) {
         let Some(list) = self.focused(lists) else { return };
         let to = self.chosen(list).saturating_add_signed(by).min(list.rows.len().saturating_sub(1));
         let key = list.rows.get(to).map(|row| list.key(row));
-        // Whoever looks at the top goes on doing so, whatever comes there.
+        // A selection on the first row stays at the top, whichever row moves there.
         self.choice(list.kind).key = key.filter(|_| to > 0);
     }
 
-    /// Sorts by the next column, or the one before.
+    /// Sorts by the next or previous column.
     fn sort(&mut self, lists: &[List<'_>], by: isize) {
         let Some(list) = self.focused(lists) else { return };
         let columns = list.columns.len() as isize;
@@ -230,7 +226,6 @@ impl View {
         }
     }
 
-    /// Moves on to the list that stands so many places further.
     fn cycle_focus(&mut self, lists: &[List<'_>], by: usize) {
         let focus = self.focus(lists);
         let at = lists.iter().position(|list| Some(list.kind) == focus);

@@ -1,7 +1,7 @@
-//! The words of other tools: Kafka's scripts, kcat, rpk. What means the same here is taken; else the error names
-//! klamm's word.
+//! Translates the commands and flags of other tools (Kafka's scripts, kcat, rpk) into klamm's. If there is no
+//! equivalent, the error names the closest alternative.
 //!
-//! This is asked only about a line that did not parse: what klamm's own words mean, nothing here can change.
+//! It is applied only to a command line that failed to parse, so it cannot change the meaning of klamm's own flags.
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -11,34 +11,34 @@ use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
 
-/// What a word of another tool is here.
+/// How another tool's flag or command is translated.
 #[derive(Debug, Clone, Copy)]
 enum Alias {
-    /// It asks for this command, wherever it stands.
+    /// Selects this subcommand, wherever it appears.
     Subcommand(&'static str),
-    /// This flag means the same.
+    /// Equivalent to this flag.
     Flag(&'static str),
-    /// Its value is an argument without a flag, in this place.
+    /// Its value becomes the positional argument at this index.
     Positional(usize),
-    /// Its value is an argument in this place, behind this word.
+    /// Like `Positional`, with this prefix.
     Prefixed(usize, &'static str),
-    /// Its value stands behind the argument in this place, with this sign before it.
+    /// Its value is appended to the positional argument at this index, after this separator.
     Suffix(usize, &'static str),
-    /// Its value stands for these flags (`*`: any value), or it is like [`Alias::Hint`].
+    /// Maps each value (`*` for any) to flags. Other values produce the hint.
     ValueMap(&'static [(&'static str, &'static str)], &'static str),
-    /// It asks for what is always so.
+    /// Requests behavior that is already the default.
     Ignored,
-    /// It asks this flag of the command that follows.
+    /// Becomes this flag at the end of the command line.
     Trailing(&'static str),
-    /// Nothing means the same. This leads to what was wanted.
+    /// Has no equivalent; the error includes this hint.
     Hint(&'static str),
 }
 
-/// A word that is no flag, where a command takes none.
+/// Matches a positional argument of a command that takes none.
 const FILE: &str = "FILE";
 
-/// For a command and all below it (`""`: in front of any, `"*"`: everywhere): words of other tools, and what they are
-/// here. Of several rows the one for the nearest command counts.
+/// Rows of command path, foreign names and translation. A row also applies to subcommands; `""` is the top level and
+/// `"*"` is every command. The row with the longest path takes precedence.
 const TABLE: &[(&str, &str, Alias)] = &[
     ("*", "help", Trailing("--help")),
     ("", "version", Trailing("--version")),
@@ -299,7 +299,7 @@ const TABLE: &[(&str, &str, Alias)] = &[
     ("log-dirs", "--describe", Ignored),
 ];
 
-/// The row for `word` that is nearest to the command at `path`.
+/// The most specific row for `word` under the command at `path`.
 fn look_up(path: &str, word: &str) -> Option<Alias> {
     let applies = |at: &str| match path.strip_prefix(at) {
         Some(rest) => rest.is_empty() || (!at.is_empty() && rest.starts_with(' ')),
@@ -310,10 +310,8 @@ fn look_up(path: &str, word: &str) -> Option<Alias> {
     rows.max_by_key(|(at, ..)| at.len()).map(|(.., alias)| *alias)
 }
 
-/// `line`, the program's name first, in klamm's words; `None` where it is already.
-///
-/// # Errors
-/// Where klamm has another way to what a word asks for.
+/// Translates `line`, which starts with the program name. Returns `None` if nothing changed, and an error with a hint
+/// if a flag has no equivalent.
 pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
     let mut tree = tree.clone();
     tree.build();
@@ -326,18 +324,17 @@ pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsStrin
     Ok((translated != line).then_some(translated))
 }
 
-/// A line, as far as it was read.
 struct Translator<'a> {
     command: &'a Command,
-    /// The names that led to it.
+    /// The subcommand names consumed so far.
     path: Vec<String>,
-    /// Flags that stood before the command's name.
+    /// Flags that preceded the subcommand.
     early: Vec<OsString>,
     rest: VecDeque<OsString>,
 }
 
 impl Translator<'_> {
-    /// Goes down to the command that is meant.
+    /// Descends to the selected subcommand.
     fn find_command(&mut self) -> Result<(), clap::Error> {
         loop {
             let named = self.rest.front().and_then(|name| self.command.find_subcommand(name));
@@ -351,9 +348,9 @@ impl Translator<'_> {
         }
     }
 
-    /// Brings the command's name to the front; false where there is none.
+    /// Moves the subcommand name to the front. Returns `false` if there is none.
     fn translate_command(&mut self) -> Result<bool, clap::Error> {
-        // As kubectl and git take it: where to first, then what.
+        // Accept connection flags before the subcommand, as kubectl and git do.
         let early = self.leading_flags();
         if early > 0 {
             match self.rest.get(early) {
@@ -369,7 +366,7 @@ impl Translator<'_> {
             }
         }
         let path = self.path.join(" ");
-        // A flag that stands for a command may stand anywhere among flags, a name only in front.
+        // A flag that selects a command may appear among other flags, but a name only in first position.
         let has_flags = self.rest.front().is_some_and(|word| split(word).is_some());
         for at in (0..self.rest.len()).take_while(|&at| at == 0 || has_flags) {
             if at > 0 && split(&self.rest[at]).is_none() {
@@ -390,7 +387,7 @@ impl Translator<'_> {
                 _ => {}
             }
         }
-        // Whatever flags say where to, the first word behind them tells what was wanted.
+        // The first argument after the connection flags determines the hint.
         let wanted = self.rest.get(early).and_then(|word| word.to_str()).unwrap_or_default();
         match look_up(&path, split(OsStr::new(wanted)).map_or(wanted, |(flag, _)| flag)) {
             Some(Hint(advice)) => Err(self.hint_error(wanted, advice)),
@@ -398,7 +395,7 @@ impl Translator<'_> {
         }
     }
 
-    /// How many words at the front are flags that say where to, with their values.
+    /// The number of leading arguments that are connection flags or their values.
     fn leading_flags(&self) -> usize {
         let mut shared = Connection::augment_args(Command::new("klamm"));
         shared.build();
@@ -414,7 +411,7 @@ impl Translator<'_> {
         count
     }
 
-    /// What follows the command, flag by flag; first what had a flag elsewhere and has none here.
+    /// Translates the arguments after the subcommand. Values that become positional arguments come first.
     fn arguments(mut self) -> Result<Vec<OsString>, clap::Error> {
         let path = self.path.join(" ");
         let mut positionals = Vec::new();
@@ -434,7 +431,7 @@ impl Translator<'_> {
             };
             if let Some(argument) = find_argument(self.command, flag) {
                 match value {
-                    // Further flags of one letter.
+                    // Combined short flags.
                     Some(more) if !takes_value(argument) && !flag.starts_with("--") => {
                         translated.push(flag.into());
                         self.rest.push_front(format!("-{more}").into());
@@ -498,7 +495,7 @@ impl Translator<'_> {
     }
 }
 
-/// Arguments in their places, each with what stands behind it: `:` before `=`.
+/// Sorts the positional arguments and appends their suffixes, `:` before `=`.
 fn join_positionals(mut positionals: Vec<(usize, &str, OsString)>) -> Vec<OsString> {
     positionals.sort_by_key(|(place, sign, _)| (*place, *sign));
     let mut words: Vec<OsString> = Vec::new();
@@ -514,7 +511,7 @@ fn join_positionals(mut positionals: Vec<(usize, &str, OsString)>) -> Vec<OsStri
     words
 }
 
-/// A flag and what is attached to it; `None` for a word that is no flag.
+/// Splits a flag from its attached value; `None` if `word` is not a flag.
 fn split(word: &OsStr) -> Option<(&str, Option<&str>)> {
     let word = word.to_str()?;
     if word.starts_with("--") {
@@ -541,7 +538,6 @@ fn find_argument<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     command.get_arguments().find(is_it)
 }
 
-/// Whether the word behind it belongs to it.
 fn takes_value(argument: &Arg) -> bool {
     argument.get_num_args().is_some_and(|count| count.min_values() > 0)
 }

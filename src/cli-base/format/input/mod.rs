@@ -1,7 +1,7 @@
-//! Records in: delimiters, format strings and JSON lines, taken from the front of a buffer.
+//! Parses input records: delimited values, format strings and JSON lines.
 //!
-//! Nothing here reads: a [`Splitter`] looks at the bytes that are there and says whether they begin with a
-//! whole record. What [`super::output`] prints with the same arguments, it reads back unchanged.
+//! This module does no I/O: a [`Splitter`] examines a buffer and reports whether it starts with a complete record. The
+//! output of [`super::output`] with the same arguments is read back unchanged.
 
 use std::borrow::Cow;
 
@@ -14,41 +14,41 @@ use super::verbs::{NumberForm, Piece, TextForm, pieces};
 use super::{InputHeader, InputRecord};
 use crate::text_file::ByteOrderMark;
 
-/// What stands at the front of the buffer.
+/// The result of parsing the start of a buffer.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Take<'a> {
-    /// A record, and how many bytes it took.
+    /// A record and the number of bytes consumed.
     Record(usize, InputRecord<'a>),
-    /// Nothing that counts (a blank line between JSON objects); so many bytes of it.
+    /// Bytes to ignore, such as a blank line between JSON objects.
     Skip(usize),
-    /// The beginning of a record: more bytes are needed.
+    /// An incomplete record: more input is needed.
     Incomplete,
-    /// No record, and why. So many bytes are to be left out; 0 where the rest makes no sense at all.
+    /// Invalid input: the number of bytes to skip, and the reason. 0 means that parsing cannot resume.
     Invalid(usize, String),
 }
 
-/// How input is cut into records.
+/// How input is split into records.
 #[derive(Debug)]
 pub enum Splitter {
-    /// Values between delimiters, with or without a key in front.
+    /// Delimited values, each optionally preceded by a key.
     Delimited(Box<Delimited>),
-    /// A compiled format string.
     Format(InputFormat),
-    /// Print one JSON object per line.
+    /// One JSON object per line.
     Json,
-    /// The same, where schemas make bytes of keys, or values: these may be any JSON.
-    JsonValues { key: bool, value: bool },
-    /// All of it is one value, with or without a key in front.
+    /// JSON lines whose key or value is encoded with a schema, and so may be any JSON value.
+    JsonValues {
+        key: bool,
+        value: bool,
+    },
+    /// The whole input is one value, optionally preceded by a key.
     Whole {
-        /// What ends the key.
         key_delimiter: Option<Vec<u8>>,
-        /// Whether an empty part is null.
         empty_is_null: bool,
     },
 }
 
 impl Splitter {
-    /// Takes what stands at the front of `bytes`; with `is_last`, nothing follows them. `bytes` is not empty.
+    /// Parses the start of `bytes`, which must not be empty. `is_last` means that no more input follows.
     pub fn take<'a>(&self, bytes: &'a [u8], is_last: bool) -> Take<'a> {
         match self {
             Self::Delimited(delimited) => delimited.take(bytes, is_last),
@@ -62,8 +62,8 @@ impl Splitter {
         }
     }
 
-    /// Whether the input is meant to be lines of text. Only then may its encoding be guessed at: between other delimiters,
-    /// bytes that look like UTF-16 or like a byte-order mark are data.
+    /// Whether the input is lines of text. Only then is its encoding detected: with other delimiters, bytes that
+    /// resemble UTF-16 or a byte-order mark are data.
     #[must_use]
     pub fn reads_text(&self) -> bool {
         let ends_lines = |end: &[u8]| is_text(end) && end.iter().any(|byte| matches!(byte, b'\n' | b'\r'));
@@ -75,13 +75,13 @@ impl Splitter {
             }
     }
 
-    /// Whether a byte-order mark of UTF-8 at the front of the input is none of its data.
+    /// Whether a leading UTF-8 byte-order mark is dropped instead of being treated as data.
     #[must_use]
     pub fn skips_bom(&self) -> bool {
         self.reads_text() || matches!(self, Self::Format(format) if format.cannot_begin_with_bom())
     }
 
-    /// What ends every record but the last.
+    /// The bytes that end every record except possibly the last.
     #[must_use]
     pub fn terminator(&self) -> Option<&[u8]> {
         match self {
@@ -95,7 +95,7 @@ impl Splitter {
         }
     }
 
-    /// Whether values end where a line does.
+    /// Whether values are terminated by a newline.
     #[must_use]
     pub fn reads_lines(&self) -> bool {
         match self {
@@ -105,7 +105,8 @@ impl Splitter {
         }
     }
 
-    /// Where the next record begins, after one that is too long to be held; `None` where that cannot be told.
+    /// Finds the start of the next record after one that is too large to buffer; `None` if the format cannot
+    /// resynchronize.
     #[must_use]
     pub fn resume(&self, bytes: &[u8]) -> Option<Resume> {
         match self {
@@ -119,32 +120,30 @@ impl Splitter {
     }
 }
 
-/// Whether a delimiter is something that text files have.
+/// Whether a delimiter is valid in a text file.
 fn is_text(delimiter: &[u8]) -> bool {
     let is_binary = |c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r');
     std::str::from_utf8(delimiter).is_ok_and(|text| !text.contains(is_binary))
 }
 
-/// The answer of [`Splitter::resume`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Resume {
     At(usize),
-    /// Not within these bytes, of which so many can be forgotten.
+    /// Not in this buffer, of which this many bytes can be discarded.
     Later(usize),
 }
 
-/// Values between delimiters.
 #[derive(Debug)]
 pub struct Delimited {
     delimiter: Finder<'static>,
-    /// The delimiter where it is one byte, the usual case.
+    /// The delimiter if it is a single byte, which is the common case.
     byte: Option<u8>,
     key_delimiter: Option<Finder<'static>>,
     empty_is_null: bool,
 }
 
 impl Delimited {
-    /// `delimiter` is not empty. With `key_delimiter`, what stands before its first occurrence is the key.
+    /// `delimiter` must not be empty. The key is everything before the first `key_delimiter`.
     #[must_use]
     pub fn new(delimiter: &[u8], key_delimiter: Option<&[u8]>, empty_is_null: bool) -> Self {
         let byte = if let [byte] = delimiter { Some(*byte) } else { None };
@@ -177,13 +176,13 @@ impl Delimited {
         let length = self.delimiter.needle().len();
         match self.find(bytes) {
             Some(at) => Resume::At(at + length),
-            // The delimiter may have begun.
+            // The buffer may end with a partial delimiter.
             None => Resume::Later(bytes.len().saturating_sub(length - 1)),
         }
     }
 }
 
-/// One record without its delimiter.
+/// Parses one record, given without its delimiter.
 #[inline]
 fn take_part<'a>(
     part: &'a [u8],
@@ -217,7 +216,7 @@ fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_>
         None if is_last => (bytes, bytes.len()),
         None => return Take::Incomplete,
     };
-    // Where files were put together, each brought its own mark.
+    // Concatenated files each have their own byte-order mark.
     let line = line.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(line);
     match line.trim_ascii() {
         b"" => return Take::Skip(taken),
@@ -236,8 +235,8 @@ fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_>
 
 /// A compiled input format.
 ///
-/// Text is as long as a length in front of it says (`%V{big32}%v`), else it ends where the literal behind it
-/// begins. Lengths count the bytes that are meant, not the digits of an encoding; -1 is null.
+/// A text field is as long as its length prefix (`%V{big32}%v`), or else extends to the next literal. Lengths count
+/// decoded bytes, not encoded characters; -1 is null.
 #[derive(Debug)]
 pub struct InputFormat {
     steps: Vec<Step>,
@@ -283,7 +282,7 @@ enum Number {
     KeyLength,
     ValueLength,
     HeaderCount,
-    /// Read and not used: offsets, epochs.
+    /// Parsed and discarded: offsets and epochs.
     Ignored,
 }
 
@@ -295,21 +294,19 @@ enum Form {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Until {
-    /// A length that was read before.
+    /// A previously parsed length.
     Length,
-    /// These bytes, which stay.
+    /// These bytes, which are not consumed.
     Literal(Vec<u8>),
-    /// The end of the input.
     End,
 }
 
-/// Why a format does not match here.
 enum Mismatch {
     Incomplete,
     Invalid(String),
 }
 
-/// What is known while a record is being read.
+/// The lengths parsed so far for the current record.
 #[derive(Default)]
 struct Lengths {
     key: Option<i64>,
@@ -318,10 +315,7 @@ struct Lengths {
 }
 
 impl InputFormat {
-    /// Compiles `format`; with `empty_is_null`, an empty key or value without a length is null.
-    ///
-    /// # Errors
-    /// A message that names the verb that cannot stand where it stands.
+    /// With `empty_is_null`, an empty key or value without a length prefix is null. The error names the offending verb.
     pub fn compile(format: &str, empty_is_null: bool) -> Result<Self, String> {
         let steps = compile(format, false)?;
         if steps.is_empty() {
@@ -373,7 +367,7 @@ fn compile(format: &str, in_header: bool) -> Result<Vec<Step>, String> {
         };
         let until = |is_sized: bool| match pieces.get(index + 1) {
             _ if is_sized => Ok(Until::Length),
-            // A pattern knows its own end.
+            // A regular expression delimits itself.
             _ if argument.is_some_and(|argument| argument.starts_with("re[")) => Ok(Until::End),
             Some(Piece::Literal(literal)) => Ok(Until::Literal(literal.clone())),
             None if !in_header => Ok(Until::End),
@@ -399,7 +393,7 @@ fn compile(format: &str, in_header: bool) -> Result<Vec<Step>, String> {
             'h' if !in_header => match argument {
                 Some(inside) if headers_counted => {
                     let inner = compile(inside, true)?;
-                    // A header that takes nothing could be counted for ever.
+                    // A header that consumes no input would let a huge count loop forever.
                     if !inner.iter().any(|step| matches!(step, Step::Text { field: Field::Key, .. })) {
                         return Err("%h{…} must contain the header key %k".to_owned());
                     }
@@ -505,7 +499,7 @@ impl<'a> Input<'a> {
         Ok(taken)
     }
 
-    /// The last literal of a record may be missing at the end of the input, as the last newline of a file.
+    /// The final literal may be missing at the end of the input, like the last newline of a file.
     fn literal(&mut self, literal: &[u8], is_final: bool) -> Result<(), Mismatch> {
         let rest = self.rest();
         if rest.starts_with(literal) {

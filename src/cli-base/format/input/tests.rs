@@ -1,4 +1,4 @@
-//! Input formats against what they must take, refuse and give back.
+//! Tests of the input formats, with valid, invalid and incomplete input.
 
 use super::*;
 
