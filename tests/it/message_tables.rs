@@ -38,11 +38,11 @@ fn fields_know_their_struct_versions_and_tag() {
 fn rows_that_cannot_be_understood_are_named_by_line() {
     let head = "request ThingRequest key=7 versions=0-1 flexible=none\n";
     assert_eq!(error("  Name string 0+\n"), "1: a field before any message");
-    assert!(error("question ThingRequest\n").starts_with("1: question is none of"));
+    assert!(error("question ThingRequest\n").starts_with("1: question is not one of"));
     assert_eq!(error("request ThingRequest\n\n"), "1: ThingRequest has no versions");
     assert_eq!(error(&format!("{head}  Name\n")), "2: a field is NAME TYPE VERSIONS");
     assert_eq!(error(&format!("{head}  Name strnig 0+\n")), "2: unknown type strnig");
-    assert_eq!(error(&format!("{head}  Name string x\n")), "2: x are no versions");
+    assert_eq!(error(&format!("{head}  Name string x\n")), "2: invalid versions x");
     assert_eq!(error(&format!("{head}  Name string 0+ nulable=0+\n")), "2: unknown attribute nulable=0+");
     assert_eq!(
         error(&format!("{head}  Name string 0+ tag=1@1+\n")),
@@ -51,7 +51,7 @@ fn rows_that_cannot_be_understood_are_named_by_line() {
     assert_eq!(error(&format!("{head}   Name string 0+\n")), "2: indented by 3: two spaces a level");
     assert_eq!(
         error(&format!("{head}  Name string 0+\n    Part string 0+\n")),
-        "3: Part stands under a field that has no struct"
+        "3: Part is nested under a field that is not a struct"
     );
     assert_eq!(
         error(&format!("{head}  Thing Thing 0+\n")),

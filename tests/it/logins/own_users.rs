@@ -39,7 +39,10 @@ fn a_user_is_made_once_and_the_files_log_in() {
     let stranger = folder.path().join("stranger");
     fs::write(&stranger, trust.collect::<Vec<_>>().join("\n").replace("SASL_SSL", "SSL")).unwrap();
     let said = by(&stranger, &["topics", "list"]).failed(1);
-    assert!(said.contains("without a name: it accepts SCRAM-SHA-256"), "{said}");
+    assert!(
+        said.contains("without credentials: the listener requires SASL and accepts SCRAM-SHA-256"),
+        "{said}"
+    );
     let admin = dir.join("client.properties");
     let carl = folder.path().join("carl");
     fs::write(&carl, "carls").unwrap();
