@@ -3,314 +3,17 @@
 //!
 //! It is applied only to a command line that failed to parse, so it cannot change the meaning of klamm's own flags.
 
+mod table;
+
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
 
-use Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
+use table::Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
+use table::{FILE, look_up};
 
-/// How another tool's flag or command is translated.
-#[derive(Debug, Clone, Copy)]
-enum Alias {
-    /// Selects this subcommand, wherever it appears.
-    Subcommand(&'static str),
-    /// Equivalent to this flag.
-    Flag(&'static str),
-    /// Its value becomes the positional argument at this index.
-    Positional(usize),
-    /// Like `Positional`, with this prefix.
-    Prefixed(usize, &'static str),
-    /// Its value is appended to the positional argument at this index, after this separator.
-    Suffix(usize, &'static str),
-    /// Maps each value (`*` for any) to flags. Other values produce the hint.
-    ValueMap(&'static [(&'static str, &'static str)], &'static str),
-    /// Requests behavior that is already the default.
-    Ignored,
-    /// Becomes this flag at the end of the command line.
-    Trailing(&'static str),
-    /// Has no equivalent; the error includes this hint.
-    Hint(&'static str),
-}
-
-/// Matches a positional argument of a command that takes none.
-const FILE: &str = "FILE";
-
-/// Rows of command path, foreign names and translation. A row also applies to subcommands; `""` is the top level and
-/// `"*"` is every command. The row with the longest path takes precedence.
-const TABLE: &[(&str, &str, Alias)] = &[
-    ("*", "help", Trailing("--help")),
-    ("", "version", Trailing("--version")),
-    ("", "-C", Subcommand("consume")),
-    ("", "-P", Subcommand("produce")),
-    ("", "-L", Subcommand("topics describe")),
-    ("", "-Q", Hint("'klamm offsets get TOPIC --at TIME' finds offsets by time")),
-    ("", "-G", Hint("'klamm consume TOPIC -g GROUP' reads in a group")),
-    ("", "-t --topic", Hint("'klamm consume TOPIC' reads a topic, 'klamm produce TOPIC' writes to it")),
-    ("", "start", Hint("'klamm serve' starts a broker")),
-    ("", "format storage", Hint("'klamm serve -d DIR' formats a new directory")),
-    ("", "list ls", Hint("'klamm topics list' lists topics, 'klamm groups list' groups")),
-    ("*", "--bootstrap-server --bootstrap-servers --broker-list --brokers", Flag("--bootstrap")),
-    ("*", "--consumer.config --producer.config", Flag("--command-config")),
-    ("*", "--command-property --consumer-property --producer-property", Flag("-X")),
-    ("*", "-m", Flag("--timeout")),
-    ("*", "-f --format", Hint("'--json' prints JSON")),
-    ("*", "-J", Flag("--json")),
-    ("consume", "-t --topic", Positional(0)),
-    ("consume", "-C -q --from-beginning --follow", Ignored),
-    ("consume", "-n --num --max-messages", Flag("--count")),
-    ("consume", "--partition", Flag("--partitions")),
-    ("consume", "-G", Flag("--group")),
-    ("consume", "--include --whitelist", Hint("'klamm consume PATTERN -g GROUP' reads topics by a pattern")),
-    ("consume", "--timeout-ms", Hint("'--idle 10s' stops after 10 seconds without a record")),
-    ("consume", "--isolation-level", Hint("klamm shows committed records, and all with '--uncommitted'")),
-    ("consume", "--output", Hint("use '--json' or '-f FORMAT'")),
-    ("consume", "--read-committed", Ignored),
-    (
-        "consume",
-        "--key-deserializer --value-deserializer",
-        Hint("'-f FORMAT' prints numbers: '%v{big32}\\n'"),
-    ),
-    (
-        "consume",
-        "-O -s --property --formatter --formatter-property",
-        Hint("'-K DELIMITER' also prints keys, and '-f FORMAT' prints any field: '%p %o %T %h %k: %s\\n'"),
-    ),
-    ("produce", "-t --topic", Positional(0)),
-    ("produce", "-P -l -q", Ignored),
-    ("produce", "--compression-codec", Flag("--compression")),
-    ("produce", "--request-required-acks", Flag("--acks")),
-    ("produce", "--batch-size", Hint("use '-X batch.size=BYTES'")),
-    ("produce", "--sync", Ignored),
-    ("produce", "--message-send-max-retries", Hint("'--timeout TIME' sets how long klamm retries")),
-    (
-        "produce",
-        "--property --reader-property --line-reader",
-        Hint("'-K DELIMITER' separates keys from values, and '-f FORMAT' reads any field: '%k:%v\\n'"),
-    ),
-    ("work", "-t --topic", Positional(0)),
-    ("work", "--max-messages", Flag("--count")),
-    ("work", "-P --max-procs", Flag("--jobs")),
-    ("work", "--timeout-ms", Hint("'-e' stops when all existing records are processed")),
-    ("work", "--property --formatter --formatter-property", Hint("use '-K DELIMITER' or '-f FORMAT'")),
-    ("topics", "--list ls", Subcommand("list")),
-    ("topics", "--create", Subcommand("create")),
-    ("topics", "--describe", Subcommand("describe")),
-    ("topics", "--alter", Subcommand("alter")),
-    ("topics", "--delete", Subcommand("delete")),
-    ("topics", "-t --topic", Positional(0)),
-    ("topics", "--exclude-internal", Ignored),
-    ("topics", "-c --topic-config", Flag("--config")),
-    ("topics", "--under-replicated-partitions", Flag("--under-replicated")),
-    ("topics", "--unavailable-partitions", Flag("--offline")),
-    ("topics", "--under-min-isr-partitions", Flag("--under-min-isr")),
-    ("topics", "--at-min-isr-partitions", Flag("--at-min-isr")),
-    ("topics", "--topics-with-overrides", Hint("'klamm configs get topic:NAME' shows a topic's settings")),
-    ("topics", "add-partitions", Hint("use 'klamm topics alter TOPIC --partitions COUNT'")),
-    ("topics", "alter-config", Hint("use 'klamm configs set topic:NAME KEY=VALUE'")),
-    ("topics describe", "-p --print-partitions -a --print-all", Ignored),
-    ("topics alter", "--config --delete-config", Hint("use 'klamm configs set' or 'klamm configs unset'")),
-    ("groups", "--list ls", Subcommand("list")),
-    ("groups", "--describe", Subcommand("describe")),
-    ("groups", "--delete", Subcommand("delete")),
-    ("groups", "--reset-offsets", Subcommand("reset")),
-    ("groups", "seek", Subcommand("reset")),
-    ("groups", "--delete-offsets", Subcommand("delete-offsets")),
-    ("groups", "-g -G --group", Positional(0)),
-    ("groups", "--dry-run", Ignored),
-    ("groups describe", "--all-groups", Flag("--all")),
-    ("groups describe", "--offsets --state", Ignored),
-    ("groups describe", "--members", Hint("'klamm groups members GROUP' shows them")),
-    ("groups reset", "--export", Flag("--csv")),
-    ("groups reset", "-t --topic", Positional(1)),
-    ("groups delete-offsets", "-t --topic", Positional(1)),
-    ("configs", "--describe", Subcommand("get")),
-    ("configs", "--alter", Hint("use 'klamm configs set topic:NAME KEY=VALUE' or 'klamm configs unset'")),
-    (
-        "configs",
-        "--entity-type --entity-name --topic --entity-default",
-        Hint(
-            "specify the entity first: topic:NAME, broker:ID, broker, group:NAME, client:NAME, user:NAME, ip:ADDRESS",
-        ),
-    ),
-    ("cluster", "info metadata", Subcommand("nodes")),
-    ("cluster", "--describe", Subcommand("quorum")),
-    ("cluster quorum", "--status --replication --human-readable", Ignored),
-    ("cluster nodes", "--include-fenced-brokers", Ignored),
-    ("cluster unregister", "-i --id", Positional(0)),
-    (
-        "cluster add-voter",
-        "--dry-run",
-        Hint("'klamm cluster quorum' shows the observers that can become voters"),
-    ),
-    ("cluster remove-voter", "-i --controller-id", Positional(0)),
-    ("cluster remove-voter", "--controller-directory-id", Flag("--directory")),
-    ("cluster remove-voter", "--dry-run", Ignored),
-    ("cluster features", "--node-id", Hint("'--json' shows what each broker supports")),
-    (
-        "cluster",
-        "version-mapping feature-dependencies",
-        Hint("'klamm cluster features' shows the levels that the brokers support"),
-    ),
-    ("cluster", "disable", Hint("'klamm cluster set-feature FEATURE=0 --downgrade' turns a feature off")),
-    ("cluster set-feature", "--feature", Positional(0)),
-    ("cluster set-feature", "--unsafe", Flag("--unsafe-downgrade")),
-    ("cluster set-feature", "--dry-run", Ignored),
-    (
-        "cluster set-feature",
-        "--metadata --release-version",
-        Hint("specify each feature as FEATURE=LEVEL; 'klamm cluster features' lists them"),
-    ),
-    ("cluster elect-leaders", "--topic", Positional(0)),
-    ("cluster elect-leaders", "--partition", Suffix(0, ":")),
-    ("cluster elect-leaders", "--all-topic-partitions", Ignored),
-    (
-        "cluster elect-leaders",
-        "--election-type",
-        ValueMap(&[("preferred", ""), ("unclean", "--unclean")], "'--unclean' elects out-of-sync replicas"),
-    ),
-    (
-        "cluster elect-leaders",
-        "--path-to-json-file",
-        Hint("specify the partitions: 'klamm cluster elect-leaders orders:0,2-4 returns'"),
-    ),
-    ("cluster elect-leaders", "--admin.config", Flag("--command-config")),
-    ("offsets", "-t --topic", Positional(0)),
-    ("offsets", "--time", Hint("use 'klamm offsets get TOPIC --at TIME'")),
-    ("offsets", "--partitions", Hint("write them after the topic: orders:0,2-4")),
-    (
-        "offsets get",
-        "--time",
-        Hint("'--at latest' is Kafka's -1, '--at earliest' -2, '--at max-timestamp' -3"),
-    ),
-    ("offsets trim", "--offset-json-file", Hint("use 'klamm offsets trim TOPIC:PARTITIONS=OFFSET'")),
-    ("reassign", "--generate", Subcommand("plan")),
-    ("reassign", "--execute", Subcommand("run")),
-    ("reassign", "--verify --list", Subcommand("status")),
-    ("reassign", "--cancel", Subcommand("cancel")),
-    ("reassign", "--reassignment-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
-    ("reassign run", "--reassignment-json-file", Positional(0)),
-    ("reassign plan", "--broker-list", Flag("--brokers")),
-    ("reassign plan", "--topics-to-move-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
-    ("serve", "--override", Flag("--set")),
-    ("serve", FILE, Flag("--config")),
-    ("verify", "-t --topic", Positional(0)),
-    ("bench", "--topic", Positional(0)),
-    ("bench", "--num-records --messages", Flag("--records")),
-    ("bench", "--print-metrics --show-detailed-stats --hide-header", Ignored),
-    ("bench", "--reporting-interval --date-format --socket-buffer-size", ValueMap(&[("*", "")], "")),
-    (
-        "bench produce",
-        "--throughput",
-        ValueMap(&[("-1", "")], "'klamm bench latency TOPIC --rate N' sends N records per second"),
-    ),
-    (
-        "bench produce",
-        "--payload-file --payload-delimiter --payload-monotonic",
-        Hint("'--record-size SIZE' generates records of a fixed size"),
-    ),
-    (
-        "bench produce",
-        "--transactional-id --transaction-duration-ms",
-        Hint("'klamm bench transactions TOPIC' measures transactions"),
-    ),
-    ("bench consume", "--fetch-size", Flag("--max-bytes")),
-    ("bench consume", "--group", ValueMap(&[("*", "")], "")),
-    ("bench consume", "--include", Hint("specify the topics by name")),
-    (
-        "bench consume",
-        "--from-latest",
-        Hint("the benchmark always reads existing records from the beginning"),
-    ),
-    ("bench share", "--threads", Flag("--connections")),
-    ("bench share", "--group", ValueMap(&[("*", "")], "")),
-    (
-        "bench share",
-        "--num-records --messages",
-        Hint("the benchmark reads all existing records, or stops after '--duration'"),
-    ),
-    ("transactions", "--list ls", Subcommand("list")),
-    ("transactions", "--transactional-id", Positional(0)),
-    ("transactions", "describe-producers", Subcommand("producers")),
-    ("transactions", "forceTerminateTransaction fence", Subcommand("terminate")),
-    ("transactions", "--topic", Positional(0)),
-    ("transactions", "--partition", Suffix(0, ":")),
-    ("transactions", "--broker-id", Flag("--broker")),
-    ("transactions list", "--transactional-id-pattern", Flag("--pattern")),
-    ("transactions list", "--duration-filter", Hint("use '--longer-than 10s'")),
-    ("transactions find-hanging", "--max-transaction-timeout", Hint("use '--longer-than 15m'")),
-    ("transactions abort", "--start-offset", Suffix(0, "=")),
-    (
-        "transactions abort",
-        "--producer-id --producer-epoch --coordinator-epoch",
-        Hint(
-            "identify the transaction by its start offset: 'klamm transactions abort TOPIC:PARTITION=OFFSET'",
-        ),
-    ),
-    ("acls", "--list ls", Subcommand("list")),
-    ("acls", "--add create", Subcommand("allow")),
-    ("acls", "--remove delete", Subcommand("revoke")),
-    ("acls", "--allow-principal --principal", Positional(0)),
-    ("acls", "--deny-principal", Hint("use 'klamm acls deny PRINCIPAL OPERATION RESOURCE'")),
-    ("acls", "--operation", Positional(1)),
-    ("acls", "--topic", Prefixed(2, "topic:")),
-    ("acls", "--group", Prefixed(2, "group:")),
-    ("acls", "--transactional-id", Prefixed(2, "transactional-id:")),
-    ("acls", "--delegation-token", Prefixed(2, "delegation-token:")),
-    ("acls", "--user-principal", Prefixed(2, "user:")),
-    ("acls", "--cluster", Hint("write it without dashes: 'klamm acls allow PRINCIPAL alter cluster'")),
-    ("acls", "--allow-host --deny-host", Flag("--host")),
-    ("acls", "--producer", Hint("use 'klamm acls allow PRINCIPAL produce topic:NAME'")),
-    ("acls", "--consumer", Hint("use 'klamm acls allow PRINCIPAL consume topic:NAME group:NAME'")),
-    ("acls", "--idempotent", Hint("use 'klamm acls allow PRINCIPAL idempotent-write cluster'")),
-    (
-        "acls",
-        "--resource-pattern-type",
-        Hint("'topic:orders-*' matches every topic with that prefix, and 'topic:*' every topic"),
-    ),
-    ("acls allow", "--force", Ignored),
-    ("acls revoke", "--force", Flag("--execute")),
-    ("metrics", "--kafka.server", Flag("--bootstrap")),
-    ("metrics", "--web.listen-address", Flag("--listen")),
-    ("metrics", "--web.telemetry-path", Hint("the metrics are always at /metrics")),
-    ("metrics", "--topic.filter", Flag("--topics")),
-    ("metrics", "--topic.exclude", Flag("--exclude-topics")),
-    ("metrics", "--topic.config", Flag("--topic-config")),
-    ("metrics", "--group.filter", Flag("--groups")),
-    ("metrics", "--group.exclude", Flag("--exclude-groups")),
-    ("metrics", "--offset.show-all", Ignored),
-    ("metrics", "--kafka.version --refresh.metadata", Hint("klamm determines this automatically")),
-    ("metrics", "--kafka.labels", Hint("add labels in Prometheus, with 'labels' in 'static_configs'")),
-    (
-        "metrics",
-        "--sasl.enabled --sasl.mechanism --sasl.username --sasl.password",
-        Hint(
-            "'-F FILE' takes Kafka's client properties: security.protocol, sasl.mechanism, sasl.jaas.config",
-        ),
-    ),
-    (
-        "metrics",
-        "--tls.enabled --tls.ca-file --tls.cert-file --tls.key-file",
-        Hint("'-F FILE' takes Kafka's client properties: security.protocol, ssl.truststore.location"),
-    ),
-    ("log-dirs", "--topic --topic-list", Positional(0)),
-    ("log-dirs", "--broker-list", Flag("--broker")),
-    ("log-dirs", "--describe", Ignored),
-];
-
-/// The most specific row for `word` under the command at `path`.
-fn look_up(path: &str, word: &str) -> Option<Alias> {
-    let applies = |at: &str| match path.strip_prefix(at) {
-        Some(rest) => rest.is_empty() || (!at.is_empty() && rest.starts_with(' ')),
-        None => at == "*",
-    };
-    let rows =
-        TABLE.iter().filter(|(at, words, _)| applies(at) && words.split(' ').any(|known| known == word));
-    rows.max_by_key(|(at, ..)| at.len()).map(|(.., alias)| *alias)
-}
-
-/// Translates `line`, which starts with the program name. Returns `None` if nothing changed, and an error with a hint
 /// if a flag has no equivalent.
 pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
     let mut tree = tree.clone();
@@ -465,11 +168,8 @@ impl Translator<'_> {
                 }
                 Some(ValueMap(meanings, advice)) => {
                     let value = self.value(value).unwrap_or_default().to_string_lossy().into_owned();
-                    let is_it =
-                        |translated: &str| translated == "*" || translated.eq_ignore_ascii_case(&value);
-                    let Some((_, flags)) = meanings.iter().find(|(translated, _)| is_it(translated)) else {
-                        return Err(self.hint_error(&format!("{flag} {value}"), advice));
-                    };
+                    let flags = flags_for(meanings, &value);
+                    let flags = flags.ok_or_else(|| self.hint_error(&format!("{flag} {value}"), advice))?;
                     translated.extend(flags.split_whitespace().map(OsString::from));
                 }
                 Some(Ignored) => {
@@ -538,12 +238,19 @@ fn find_argument<'a>(command: &'a Command, flag: &str) -> Option<&'a Arg> {
     command.get_arguments().find(is_it)
 }
 
+/// The flags that stand for `value` of a foreign flag; `*` matches any value.
+fn flags_for<'a>(meanings: &[(&str, &'a str)], value: &str) -> Option<&'a str> {
+    let meaning = meanings.iter().find(|(known, _)| *known == "*" || known.eq_ignore_ascii_case(value));
+    meaning.map(|(_, flags)| *flags)
+}
+
 fn takes_value(argument: &Arg) -> bool {
     argument.get_num_args().is_some_and(|count| count.min_values() > 0)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::table::TABLE;
     use super::*;
 
     fn alias(line: &str) -> Result<String, String> {
