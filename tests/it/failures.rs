@@ -65,7 +65,7 @@ const ROWS: &[(&str, &str)] = &[
     ("kip_853", "the quorum changes by directory id, with pre-vote and resignation"),
     // Bugs of Apache Kafka and Redpanda.
     ("kafka_1211", "follower bounce and leader kill between high watermark steps"),
-    ("kafka_6361_the_answer", "a leader answers with the largest epoch not younger than asked"),
+    ("kafka_6361_the_result", "a leader answers with the largest epoch not younger than asked"),
     ("kafka_6361", "three leader changes inside one fetch round: logs converge"),
     ("kafka_7415", "the epoch's start is stored when a leader becomes one"),
     ("kafka_14139", "a wiped follower must not re-enter the ISR by an old AlterPartition"),
@@ -203,7 +203,9 @@ fn this_file() -> PathBuf {
 fn functions_in(text: &str) -> impl Iterator<Item = String> {
     text.lines().filter_map(|line| {
         let line = line.trim_start().trim_start_matches("pub ").trim_start_matches("async ");
-        let rest = line.strip_prefix("fn ").or_else(|| line.strip_prefix("def "))?;
+        // The simulations declare a test for a planted bug as a row `name: Flaw::…`.
+        let row = line.contains(": Flaw::").then_some(line);
+        let rest = line.strip_prefix("fn ").or_else(|| line.strip_prefix("def ")).or(row)?;
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(rest.len());
         Some(rest[..end].to_string())
     })
