@@ -41,7 +41,7 @@ fn durations_and_sizes_of_topics_may_have_units() {
     let created = dir.klamm(&["topics", "create", "t", "--config", "retention.ms=7d"], b"");
     assert_eq!(created.err, "topic t created: 1 partition, replication factor 1\n");
     let changed = dir.klamm(&["configs", "set", "topic:t", "retention.bytes=1GiB"], b"");
-    assert_eq!(changed.err, "topic:t took 1 change\n");
+    assert_eq!(changed.err, "topic:t: applied 1 change\n");
     let configs =
         dir.klamm(&["configs", "get", "topic:t", "retention.bytes", "retention.ms", "--json"], b"").json();
     assert_eq!([&configs[0]["value"], &configs[1]["value"]], ["1073741824", "604800000"]);
