@@ -20,6 +20,7 @@ pub mod listener;
 pub mod outbox;
 pub mod outgoing;
 pub mod quotas;
+mod repeats;
 pub mod socket;
 pub mod tls;
 

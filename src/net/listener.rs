@@ -18,6 +18,7 @@ use tracing::{debug, info, warn};
 use super::budget::Budget;
 use super::connection::{Closed, Connection};
 use super::quotas::{ConnectionQuotas, ConnectionSlot, Rejected};
+use super::repeats::Repeats;
 use super::socket::Socket;
 use super::tls::TlsServer;
 use super::{Limits, Peer, Service};
@@ -212,6 +213,8 @@ struct Shared<S> {
     clock: ClockHandle,
     stop: watch::Sender<Stop>,
     alive: mpsc::Sender<()>,
+    /// Handshakes that failed: nodes that do not trust each other try a hundred times a second.
+    failed: Repeats,
 }
 
 struct ClockHandle(Arc<dyn Clock>);
@@ -241,7 +244,8 @@ impl<S: Service> SocketServer<S> {
         let stop = watch::Sender::new(Stop::No);
         let clock = ClockHandle(clock);
         let (limits, held) = (Arc::new(limits), Arc::new(Semaphore::new(THROTTLED_MAX)));
-        let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive };
+        let failed = Repeats::default();
+        let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive, failed };
         Self { shared: Arc::new(shared), drained }
     }
 
@@ -392,6 +396,19 @@ fn handshake_and_serve<S: Service>(
                 let connection = open(&shared, Socket::Tls(Box::new(stream)), &peer);
                 drop(shared);
                 connection.run(reading_stops(&mut stop)).await
+            }
+            Err(closed) if closed.is_misbehaviour() => {
+                let line = (peer.ip, &*peer.listener, closed.to_string());
+                match shared.failed.take(line, shared.clock.0.elapsed()) {
+                    None => return,
+                    Some(0) => {}
+                    Some(more) => warn!(
+                        peer = &*peer.address,
+                        listener = &*peer.listener,
+                        "{more} more connections from there failed as the next one"
+                    ),
+                }
+                closed
             }
             Err(closed) => closed,
         };
