@@ -24,6 +24,10 @@ use tracing::{debug, warn};
 use super::Supervisor;
 use super::gateway::Gateway;
 
+/// The rest of the environment may hold passwords.
+const INHERITED_VARIABLES: &[&str] =
+    &["KLAMM_LOG", "NO_COLOR", "RUST_BACKTRACE", "LD_LIBRARY_PATH", "TZ", "SSL_CERT_FILE", "SSL_CERT_DIR"];
+
 /// A child that has not stopped after this time is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -68,8 +72,9 @@ impl Child {
         let process = process::Command::new(&supervisor.program)
             .arg0("klamm")
             .arg("registry")
+            .env_clear()
+            .envs(std::env::vars_os().filter(|(name, _)| INHERITED_VARIABLES.iter().any(|kept| name == kept)))
             .env(SUPERVISED_VARIABLE, "1")
-            .env_remove("NOTIFY_SOCKET")
             .stdin(OwnedFd::from(theirs))
             .stdout(Stdio::null())
             // Ctrl-C then reaches only the broker, which stops the child in order.

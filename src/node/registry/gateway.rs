@@ -221,12 +221,12 @@ async fn send<R: Request>(
     request: &R,
     version: i16,
 ) -> Result<R::Response, ClientError> {
-    let lane = match R::KEY {
+    let channel = match R::KEY {
         ApiKey::Fetch => Channel::Fetch,
         _ => Channel::Produce,
     };
     let connection = match broker {
-        Some(broker) => cluster.connection(broker, lane).await?,
+        Some(broker) => cluster.connection(broker, channel).await?,
         None => cluster.any_connection().await?,
     };
     let options = cluster.options();

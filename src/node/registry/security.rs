@@ -59,7 +59,7 @@ impl RegistrySecurity {
         let is_open_locally = |listener: &&Listener| {
             listener.protocol == SecurityProtocol::Plaintext
                 && is_tcp(listener)
-                && listener.address.is_local()
+                && (listener.address.is_local() || listener.address.is_wildcard())
                 && !is_inter_broker(config, listener)
         };
         let open = listeners.into_iter().find(is_open_locally);
