@@ -127,11 +127,11 @@ use klamm_types::{Clock, Uuid, duration_of_ms, random};
 pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
 pub use metrics::ControllerMetrics;
 use mutations::MutationQuotas;
-pub use operation::{Decided, Question, Reply};
+pub use operation::{ControllerOperation, Decided, Reply};
 use parking_lot::Mutex;
 pub use preflight::{Claimant, FoundMetadata};
 use sessions::BrokerSessions;
-pub use term::{Around, Term};
+pub use term::{Term, TermContext};
 use thread::{Command, ControllerThread, Shared};
 use tokio::sync::{oneshot, watch};
 

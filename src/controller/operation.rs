@@ -17,13 +17,13 @@ use klamm_types::Uuid;
 
 use super::brokers::feature_records;
 use super::decision::{Context, Decision, DecisionResponse};
-use super::term::{Around, Term, opening};
+use super::term::{Term, TermContext, opening};
 use super::{
     alter_partition, elect_leaders, heartbeats, reassignments, registrations, topic_changes, topics,
 };
 
 #[derive(Clone, Debug)]
-pub enum Question {
+pub enum ControllerOperation {
     /// Starts a term: aborts an open transaction and writes the features of a new log.
     Begin,
     /// Runs the timers that are due.
@@ -70,8 +70,8 @@ impl<W> Term<W> {
     /// Decides an operation on top of all earlier decisions.
     pub fn ask(
         &mut self,
-        question: &Question,
-        around: Around<'_>,
+        question: &ControllerOperation,
+        around: TermContext<'_>,
         generate_id: &mut dyn FnMut() -> Uuid,
     ) -> Decided {
         let (mut builder, mut decision_state) = self.decision_state(around);
@@ -80,25 +80,27 @@ impl<W> Term<W> {
     }
 }
 
-fn decide(context: &mut Context<'_>, question: &Question) -> (Vec<MetadataRecord>, Reply) {
+fn decide(context: &mut Context<'_>, question: &ControllerOperation) -> (Vec<MetadataRecord>, Reply) {
     match question {
-        Question::Begin => {
+        ControllerOperation::Begin => {
             let features: Vec<MetadataRecord> = feature_records().collect();
             (opening(context, &features), Reply::Done)
         }
-        Question::Tick => (heartbeats::tick(context), Reply::Done),
-        Question::ConnectionLost(broker) => done(heartbeats::connection_lost(context, *broker)),
-        Question::RegisterBroker(request) => {
+        ControllerOperation::Tick => (heartbeats::tick(context), Reply::Done),
+        ControllerOperation::ConnectionLost(broker) => done(heartbeats::connection_lost(context, *broker)),
+        ControllerOperation::RegisterBroker(request) => {
             with(registrations::register_broker(context, request), Reply::Registered)
         }
-        Question::Heartbeat(request) => with(heartbeats::heartbeat(context, request), Reply::Beaten),
-        Question::AlterPartition(request) => {
+        ControllerOperation::Heartbeat(request) => {
+            with(heartbeats::heartbeat(context, request), Reply::Beaten)
+        }
+        ControllerOperation::AlterPartition(request) => {
             with(alter_partition::alter_partition(context, request), Reply::Altered)
         }
-        Question::CreateTopics(request) => with(topics::create(context, request), Reply::Created),
-        Question::DeleteTopics(request) => done(topic_changes::delete(context, request)),
-        Question::ElectLeaders(request) => done(elect_leaders::elect_leaders(context, request)),
-        Question::Reassign(request) => done(reassignments::alter(context, request)),
+        ControllerOperation::CreateTopics(request) => with(topics::create(context, request), Reply::Created),
+        ControllerOperation::DeleteTopics(request) => done(topic_changes::delete(context, request)),
+        ControllerOperation::ElectLeaders(request) => done(elect_leaders::elect_leaders(context, request)),
+        ControllerOperation::Reassign(request) => done(reassignments::alter(context, request)),
     }
 }
 

@@ -41,7 +41,7 @@ struct Waiting<W> {
 
 /// The inputs of a decision that the term does not own.
 #[derive(Clone, Copy, Debug)]
-pub struct Around<'a> {
+pub struct TermContext<'a> {
     /// This broker's configuration, dynamic values included.
     pub config: &'a BrokerConfig,
     /// The configuration at startup.
@@ -129,7 +129,10 @@ impl<W> Term<W> {
         self.sessions.next_deadline_ms(&self.image)
     }
 
-    pub(super) fn decision_state<'a>(&'a mut self, around: Around<'a>) -> (ImageBuilder, DecisionState<'a>) {
+    pub(super) fn decision_state<'a>(
+        &'a mut self,
+        around: TermContext<'a>,
+    ) -> (ImageBuilder, DecisionState<'a>) {
         let decision_state = DecisionState {
             config: around.config,
             static_config: around.static_config,

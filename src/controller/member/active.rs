@@ -10,7 +10,7 @@ use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
 use super::super::sessions::BrokerSessions;
-use super::super::term::{Around, Term, opening};
+use super::super::term::{Term, TermContext, opening};
 use super::Member;
 
 /// The current term, with the requests that wait for a commit.
@@ -84,7 +84,7 @@ impl Member {
         let Some(active) = &mut self.active else { return };
         let now_ms = self.clock.now_ms();
         let epoch = active.epoch();
-        let (mut builder, mut decision_state) = active.decision_state(Around {
+        let (mut builder, mut decision_state) = active.decision_state(TermContext {
             config: &self.config,
             static_config: &self.static_config,
             node_id: self.node_id,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use klamm_controller::{Question, Reply};
+use klamm_controller::{ControllerOperation, Reply};
 use klamm_metadata::PartitionRegistration;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_partition_request::{
@@ -55,7 +55,7 @@ impl World {
                     let known = state.image.broker(id).map(|broker| broker.epoch);
                     request.previous_broker_epoch = known.unwrap_or(-1);
                 }
-                (Some(Question::RegisterBroker(request)), 100)
+                (Some(ControllerOperation::RegisterBroker(request)), 100)
             }
             Life::Registered(epoch) => {
                 // A late request of an older life may have come behind.
@@ -73,7 +73,7 @@ impl World {
                     want_shut_down: state.wants_stop,
                     ..BrokerHeartbeatRequest::default()
                 };
-                (Some(Question::Heartbeat(request)), if state.wants_stop { 60 } else { 280 })
+                (Some(ControllerOperation::Heartbeat(request)), if state.wants_stop { 60 } else { 280 })
             }
         };
         let life = self.nodes[node].life_number;
@@ -482,7 +482,7 @@ impl World {
             topics: vec![TopicData { topic_id, partitions, ..TopicData::default() }],
             ..AlterPartitionRequest::default()
         };
-        self.question(node, number, Question::AlterPartition(request));
+        self.question(node, number, ControllerOperation::AlterPartition(request));
         self.push(ISR_TIMEOUT_MS, Event::Propose { node, life, number });
     }
 

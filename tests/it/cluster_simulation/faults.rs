@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klamm_controller::quorum::SnapshotId;
-use klamm_controller::{Decided, Question};
+use klamm_controller::{ControllerOperation, Decided};
 use klamm_metadata::Image;
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -38,8 +38,8 @@ pub const CUT_POWER_AMONG_PAUSED: usize = 26;
 const FACTOR: usize = 3;
 
 /// The mistake that lets the last known leader lead before it is unfenced.
-pub fn elect_fenced(question: &Question, decided: &mut Decided) {
-    let Question::RegisterBroker(request) = question else { return };
+pub fn elect_fenced(question: &ControllerOperation, decided: &mut Decided) {
+    let ControllerOperation::RegisterBroker(request) = question else { return };
     let Some(topic) = decided.builder.image().topic(TOPIC).cloned() else { return };
     for (index, partition) in &topic.partitions {
         if partition.leader != -1 || partition.last_known_elr != [request.broker_id] {
@@ -322,7 +322,7 @@ impl World {
     }
 
     /// Somebody asks the active controller for something, from beside it.
-    fn administrate(&mut self, question: &Question) {
+    fn administrate(&mut self, question: &ControllerOperation) {
         if let Some(node) = self.in_office() {
             self.decide(node, question, None);
             self.settle(node);
@@ -355,7 +355,7 @@ impl World {
             let request =
                 DeleteTopicsRequest { topic_names: vec![TOPIC.into()], ..DeleteTopicsRequest::default() };
             self.note(|| "the topic is deleted".to_owned());
-            self.administrate(&Question::DeleteTopics(request));
+            self.administrate(&ControllerOperation::DeleteTopics(request));
         }
     }
 
@@ -379,7 +379,7 @@ impl World {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        self.administrate(&Question::CreateTopics(request));
+        self.administrate(&ControllerOperation::CreateTopics(request));
     }
 
     fn reassign(&mut self, partition_index: i32, replicas: Option<Vec<i32>>) {
@@ -395,7 +395,7 @@ impl World {
             topics: vec![topic],
             ..AlterPartitionReassignmentsRequest::default()
         };
-        self.administrate(&Question::Reassign(request));
+        self.administrate(&ControllerOperation::Reassign(request));
     }
 
     fn move_replicas(&mut self) {
@@ -451,7 +451,7 @@ impl World {
 
     fn elect_preferred(&mut self) {
         let request = ElectLeadersRequest { election_type: 0, ..ElectLeadersRequest::default() };
-        self.administrate(&Question::ElectLeaders(request));
+        self.administrate(&ControllerOperation::ElectLeaders(request));
     }
 
     /// Everything works again.

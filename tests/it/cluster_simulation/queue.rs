@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use klamm_controller::quorum::{CallFailure, Request, Response};
-use klamm_controller::{Question, Reply};
+use klamm_controller::{ControllerOperation, Reply};
 
 use super::replica::{Asked, Body};
 
@@ -17,7 +17,13 @@ pub enum Event {
     /// Its answer, or that there is none.
     Answer { to: usize, life: u32, call: u64, response: Box<Result<Response, CallFailure>> },
     /// A broker asks the active controller.
-    Question { from: usize, from_life: u32, to: usize, number: u64, question: Box<Question> },
+    ControllerOperation {
+        from: usize,
+        from_life: u32,
+        to: usize,
+        number: u64,
+        question: Box<ControllerOperation>,
+    },
     /// What it was answered; `None` by one who is not in office.
     Reply { to: usize, life: u32, number: u64, reply: Box<Option<Reply>> },
     /// A broker's registration or heartbeat is due.

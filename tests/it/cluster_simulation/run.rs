@@ -1,6 +1,6 @@
 //! One event after the other.
 
-use klamm_controller::Question;
+use klamm_controller::ControllerOperation;
 
 use super::queue::Event;
 use super::replica::Role;
@@ -124,7 +124,7 @@ impl World {
                 self.asked(from, from_life, to, call, *request);
             }
             Event::Answer { to, call, response, .. } => self.answered(to, call, *response),
-            Event::Question { from, from_life, to, number, question } => {
+            Event::ControllerOperation { from, from_life, to, number, question } => {
                 self.consider(from, from_life, to, number, &question);
             }
             Event::Reply { to, number, reply, .. } => self.replied(to, number, *reply),
@@ -147,7 +147,7 @@ impl World {
             Event::Judge { node, asked, .. } => self.judge(node, &asked),
             Event::Lost { node } => {
                 if let Some(active) = self.in_office().filter(|active| self.cut[*active] == 0) {
-                    self.decide(active, &Question::ConnectionLost(node as i32 + 1), None);
+                    self.decide(active, &ControllerOperation::ConnectionLost(node as i32 + 1), None);
                     self.settle(active);
                 }
             }
@@ -167,14 +167,22 @@ impl World {
     }
 
     /// A request arrives at the node that was taken for the active controller.
-    fn consider(&mut self, from: usize, from_life: u32, to: usize, number: u64, question: &Question) {
+    fn consider(
+        &mut self,
+        from: usize,
+        from_life: u32,
+        to: usize,
+        number: u64,
+        question: &ControllerOperation,
+    ) {
         let has_ended = from_life <= self.nodes[from].ended_life;
-        if has_ended && matches!(question, Question::AlterPartition(_)) {
+        if has_ended && matches!(question, ControllerOperation::AlterPartition(_)) {
             return;
         }
         let who = Some((from, from_life, number));
         if self.nodes[to].term.is_some() {
-            if !matches!(question, Question::Heartbeat(_) | Question::RegisterBroker(_)) {
+            if !matches!(question, ControllerOperation::Heartbeat(_) | ControllerOperation::RegisterBroker(_))
+            {
                 self.note(|| {
                     let what = format!("{question:?}");
                     format!("{} asks {}: {}", from + 1, to + 1, what.get(..300).unwrap_or(&what))
@@ -228,7 +236,7 @@ impl Event {
             | Self::Judge { node, life, .. }
             | Self::Flush { node, life } => Place::Process(*node, *life),
             Self::Reply { to, life, .. } | Self::Fetched { to, life, .. } => Place::Process(*to, *life),
-            Self::Fetch { to, .. } | Self::Question { to, .. } => Place::Node(*to),
+            Self::Fetch { to, .. } | Self::ControllerOperation { to, .. } => Place::Node(*to),
             Self::Restart { .. }
             | Self::FailStart { .. }
             | Self::Pursue { .. }

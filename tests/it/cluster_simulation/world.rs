@@ -10,7 +10,7 @@ use klamm_controller::quorum::{
     CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, QuorumOptions, QuorumSettings, ReplicaKey,
     Response, RoleName, SnapshotId, Voter, VoterSet,
 };
-use klamm_controller::{Around, Question, Reply, Term};
+use klamm_controller::{ControllerOperation, Reply, Term, TermContext};
 use klamm_record::{BatchBuilder, Compression};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
@@ -415,7 +415,7 @@ impl World {
         let is_new = state.image.features().is_empty() || state.image.in_transaction();
         self.note(|| format!("node {} is the active controller of epoch {}", node + 1, epoch.0));
         if is_new {
-            self.decide(node, &Question::Begin, None);
+            self.decide(node, &ControllerOperation::Begin, None);
         }
     }
 
@@ -423,18 +423,18 @@ impl World {
         let elapsed_ms = self.local_time(node);
         let deadline = self.nodes[node].term.as_ref().and_then(Term::next_deadline_ms);
         if deadline.is_some_and(|deadline| deadline <= elapsed_ms) {
-            self.decide(node, &Question::Tick, None);
+            self.decide(node, &ControllerOperation::Tick, None);
         }
     }
 
     /// The active controller decides, appends, and answers once it is agreed on.
-    pub fn decide(&mut self, node: usize, question: &Question, who: Option<(usize, u32, u64)>) {
+    pub fn decide(&mut self, node: usize, question: &ControllerOperation, who: Option<(usize, u32, u64)>) {
         let elapsed_ms = self.local_time(node);
         let flaw = self.flaw;
         let random = &mut self.random;
         let state = &mut self.nodes[node];
         let (Some(term), Some(quorum)) = (&mut state.term, &mut state.quorum) else { return };
-        let around = Around {
+        let around = TermContext {
             config: &self.config,
             static_config: &self.config,
             node_id: node as i32 + 1,
@@ -490,7 +490,7 @@ impl World {
     }
 
     /// A broker asks the node that it takes for the active controller.
-    pub fn question(&mut self, from: usize, number: u64, question: Question) {
+    pub fn question(&mut self, from: usize, number: u64, question: ControllerOperation) {
         let Some(quorum) = &self.nodes[from].quorum else { return };
         let Some(leader) = quorum.leadership().leader_id else { return };
         let to = leader as usize - 1;
@@ -502,9 +502,12 @@ impl World {
         if from != to && self.comes_twice() {
             let again = delay + 20 * self.delay(from, to);
             let question = Box::new(question.clone());
-            self.push(again, Event::Question { from, from_life, to, number, question });
+            self.push(again, Event::ControllerOperation { from, from_life, to, number, question });
         }
-        self.push(delay, Event::Question { from, from_life, to, number, question: Box::new(question) });
+        self.push(
+            delay,
+            Event::ControllerOperation { from, from_life, to, number, question: Box::new(question) },
+        );
     }
 
     /// The nodes in office.
