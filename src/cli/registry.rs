@@ -66,9 +66,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let tls = args.certificate.as_ref().map(|file| tls(file, args.key.as_ref())).transpose()?;
     if args.login && matches!(args.connection.target()?, Target::Dir(_)) {
-        return Err(usage(
-            "'--login' needs a cluster that knows the users: name a broker with '-b HOST:PORT'",
-        ));
+        return Err(usage("'--login' requires a running broker: specify one with '-b HOST:PORT'"));
     }
     let logins = if args.login { Some(args.connection.client_config(output)?) } else { None };
     args.connection

@@ -299,8 +299,8 @@ mod tests {
         .unwrap();
         assert_eq!(
             said,
-            "no listener has SASL, and these have no effect: sasl.enabled.mechanisms\n\
-             no listener has TLS, and these have no effect: \
+            "no listener uses SASL, so these settings have no effect: sasl.enabled.mechanisms\n\
+             no listener uses TLS, so these settings have no effect: \
              listener.name.controlplane-9090.ssl.client.auth, ssl.endpoint.identification.algorithm"
         );
         let said = load(&[("listener.name.a.max.connections", "x")]).unwrap_err();

@@ -218,7 +218,10 @@ impl Api {
                 let (operation, topic) = (if is_writing { "write to" } else { "read" }, self.log.topic());
                 Err(ApiError::new(40301, format!("The user may not {operation} topic {topic}")))
             }
-            Ok(None) => Err(ApiError::new(401, "A name and password of the cluster are needed")),
+            Ok(None) => Err(ApiError::new(
+                401,
+                "Authentication required: send the name and password of a user of the cluster",
+            )),
             Err(error) => Err(ApiError::new(50001, format!("The login cannot be checked: {error}"))),
         }
     }

@@ -99,7 +99,7 @@ impl Unwritable {
 /// Ignores a byte order mark.
 pub(crate) fn parse_json(text: &str) -> Result<Value, Invalid> {
     serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| Invalid::new("", format!("the schema is no JSON: {error}")))
+        .map_err(|error| Invalid::new("", format!("the schema is not valid JSON: {error}")))
 }
 
 /// The value with the keys of all objects sorted.

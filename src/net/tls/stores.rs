@@ -225,7 +225,7 @@ mod tests {
         for (certificates, key, password, word) in [
             ("keytool.jks", "keytool.jks", "sesame", "keytool -importkeystore -srckeystore keytool.jks"),
             ("keytool.p12", "keytool.p12", "secret", "ssl.keystore.password"),
-            ("openssl.pem", "encrypted.pem", "secret", "ssl.key.password does not open"),
+            ("openssl.pem", "encrypted.pem", "secret", "ssl.key.password does not decrypt"),
             ("openssl.pem", "openssl.pem", "secret", "openssl.pem has no private key"),
             ("README.md", "README.md", "secret", "README.md has no certificate"),
             ("none.pem", "none.pem", "secret", "cannot read none.pem"),

@@ -228,7 +228,7 @@ impl Reader {
             let name = text(field, "name").ok_or_else(|| Invalid::new(&path, "\"name\" is missing"))?;
             check_name(name, &path)?;
             if !names.insert(name) {
-                return Err(Invalid::new(&path, format!("field {name:?} stands twice in the record")));
+                return Err(Invalid::new(&path, format!("duplicate field {name:?} in the record")));
             }
             let order = text(field, "order").filter(|order| *order != "ascending");
             if order.is_some_and(|order| !["descending", "ignore"].contains(&order)) && self.is_new {
@@ -257,12 +257,12 @@ fn enumeration(object: &Map<String, Value>, path: &str) -> Result<Body, Invalid>
     for symbol in &symbols {
         check_name(symbol, path)?;
         if !seen.insert(symbol) {
-            return Err(Invalid::new(path, format!("symbol {symbol:?} stands twice")));
+            return Err(Invalid::new(path, format!("duplicate enum symbol {symbol:?}")));
         }
     }
     let default = text(object, "default").map(str::to_owned);
     if let Some(default) = default.as_ref().filter(|default| !symbols.contains(default)) {
-        return Err(Invalid::new(path, format!("the default {default:?} is none of the symbols")));
+        return Err(Invalid::new(path, format!("the default {default:?} is not one of the enum's symbols")));
     }
     Ok(Body::Enum { symbols, default })
 }
@@ -278,10 +278,7 @@ fn check_name(name: &str, path: &str) -> Result<(), Invalid> {
     if letters.next().is_some_and(is_first) && letters.all(|c| is_first(c) || c.is_numeric()) {
         return Ok(());
     }
-    Err(Invalid::new(
-        path,
-        format!("{name:?} is no name: letters, digits and _ make one, and no digit begins it"),
-    ))
+    Err(Invalid::new(path, format!("{name:?} is not a valid name: it must match [A-Za-z_][A-Za-z0-9_]*")))
 }
 
 fn text<'a>(object: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
@@ -324,8 +321,8 @@ mod tests {
             (r#"{"type":"record","fields":[]}"#, "name"),
             (r#"["int","int"]"#, "twice"),
             (r#"["int",["null"]]"#, "union"),
-            (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#, "twice"),
-            (r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "none of the symbols"),
+            (r#"{"type":"enum","name":"E","symbols":["A","A"]}"#, "duplicate enum symbol"),
+            (r#"{"type":"enum","name":"E","symbols":["A"],"default":"B"}"#, "not one of the enum's symbols"),
             ("{", "JSON"),
             ("7", "a type is expected"),
         ] {

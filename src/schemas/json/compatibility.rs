@@ -83,7 +83,7 @@ fn describe(change: &Change, sides: Sides) -> String {
                 "The keyword at {place} limits values in the {reader} schema that the {writer} schema took"
             )
         }
-        _ => format!("What stands at {place} differs between the {writer} and the {reader} schema"),
+        _ => format!("The keyword at {place} differs between the {writer} and the {reader} schema"),
     }
 }
 

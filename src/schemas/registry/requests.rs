@@ -78,8 +78,8 @@ impl Request<'_> {
     pub(super) fn object(&self) -> Result<Map<String, Value>, ApiError> {
         match serde_json::from_slice(self.body) {
             Ok(Value::Object(object)) => Ok(object),
-            Ok(_) => Err(ApiError::new(400, "The body is no JSON object")),
-            Err(error) => Err(ApiError::new(400, format!("The body is no JSON: {error}"))),
+            Ok(_) => Err(ApiError::new(400, "The body is not a JSON object")),
+            Err(error) => Err(ApiError::new(400, format!("The body is not valid JSON: {error}"))),
         }
     }
 

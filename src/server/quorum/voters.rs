@@ -151,7 +151,7 @@ fn change<R: Request + Send + Sync + 'static>(
             Ok(change) => match controller.change_voters(change).await {
                 Some(Response::VoterChange { error, message }) => (error, message.map(Str::from)),
                 // A standalone node: not retriable.
-                _ => (ErrorCode::InvalidRequest, text("This node is not part of a quorum.")),
+                _ => (ErrorCode::InvalidRequest, text("A standalone node cannot change its voters.")),
             },
             Err(refused) => refused,
         };

@@ -89,7 +89,7 @@ impl Fixture {
 fn the_simulation_finds_every_planted_bug() {
     // With each bug, the assertion messages of the invariants that it breaks. Any other panic does not count.
     let planted_bugs: [(PlantedBug, &[&str]); 7] = [
-        (PlantedBug::AssignsBeforeRevocation, &["is owned by"]),
+        (PlantedBug::AssignsBeforeRevocation, &["is not the only assignee"]),
         (PlantedBug::AssumesRevocation, &["is owned by"]),
         (PlantedBug::OmitsPartition, &["partitions without an owner", "replayed state differs"]),
         (PlantedBug::IgnoresTopicChanges, &["partitions without an owner", "was changed at epoch"]),

@@ -350,7 +350,11 @@ impl Run {
         for (member_id, member) in &group.members {
             for (topic, partition, _) in member.assigned.iter().chain(member.pending_revocation.iter()) {
                 let epoch = group.partition_epochs.get(&(topic, partition));
-                assert_eq!(epoch, Some(&member.epoch), "{member_id} has {topic}-{partition}");
+                assert_eq!(
+                    epoch,
+                    Some(&member.epoch),
+                    "{member_id} is not the only assignee of {topic}-{partition}"
+                );
             }
         }
     }
