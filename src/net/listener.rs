@@ -397,7 +397,7 @@ fn handshake_and_serve<S: Service>(
                 drop(shared);
                 connection.run(reading_stops(&mut stop)).await
             }
-            Err(closed) if closed.is_misbehaviour() => {
+            Err(closed) if closed.is_misbehavior() => {
                 let line = (peer.ip, &*peer.listener, closed.to_string());
                 match shared.failed.take(line, shared.clock.0.elapsed()) {
                     None => return,

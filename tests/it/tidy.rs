@@ -21,7 +21,8 @@ const PURE: &[(&str, &[&str])] = &[
         "controller",
         &[
             "controller/lib.rs",
-            "controller/member/standalone.rs",
+            "controller/job.rs",
+            "controller/thread.rs",
             "controller/forward.rs",
             "controller/member/mod.rs",
             "controller/member/peers.rs",
