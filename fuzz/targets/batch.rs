@@ -37,7 +37,7 @@ fuzz_target!(init: klamm_fuzz::write_batch_seeds("batch", |batch| Some(batch.to_
         let packed = recompress(&bytes, Compression::new(codec), &RULES.inflate, &mut scratch).expect("walked");
         let again = validate(&packed, &RULES, &mut scratch).expect("packed anew");
         assert_eq!(again.max_timestamp_ms, walked.max_timestamp_ms);
-        assert_eq!(again.inflated_bytes, walked.inflated_bytes);
+        assert_eq!(again.decompressed_bytes, walked.decompressed_bytes);
         if again.rewrite == Rewrite::None {
             assert_eq!(again.header.max_timestamp_ms, again.max_timestamp_ms);
         }

@@ -3,6 +3,7 @@
 #![no_main]
 
 #[path = "../../src/net/tls/pem.rs"]
+#[allow(dead_code, reason = "only its parser is fuzzed")]
 mod pem;
 
 use klamm_security::authorization::check_range;

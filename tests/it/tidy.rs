@@ -23,6 +23,7 @@ const PURE: &[(&str, &[&str])] = &[
             "controller/lib.rs",
             "controller/job.rs",
             "controller/thread.rs",
+            "controller/member/standalone.rs",
             "controller/forward.rs",
             "controller/member/mod.rs",
             "controller/member/peers.rs",
