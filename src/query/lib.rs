@@ -1,13 +1,20 @@
 //! jq's language on records: conditions (`--where`) and fields (`%s{.price}`).
 
+mod fast_path;
+pub mod json;
 mod limits;
+mod numbers;
+mod syntax;
 
 use std::fmt;
 use std::sync::Arc;
 
+use fast_path::{FastPath, Members};
 use jaq_core::data::HasLut;
+use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::native::{self, Fun};
+use jaq_core::ops::Cmp;
 use jaq_core::{Compiler, Ctx, Cv, DataT, Filter, Lut, Native, ValXs, Vars, unwrap_valr};
 use jaq_json::{Map, Val, read};
 use klamm_record::RecordRef;
@@ -19,6 +26,9 @@ const SHORT_QUERY_BYTES: usize = 128;
 
 /// `fromjson` parses text from within a record, so it has the limits of a record.
 const CHECKED_FROMJSON: &str = "def fromjson: _check_depth | _fromjson;";
+
+/// The name under which the rewritten query is defined.
+const REWRITTEN: &str = "_query";
 
 /// The variables that give a query the rest of the record.
 const VARIABLES: [&str; 5] = ["$topic", "$key", "$offset", "$timestamp", "$headers"];
@@ -87,11 +97,30 @@ fn check_depth<'a>((context, value): Cv<'a, Limited>) -> ValXs<'a, Val> {
     native::bome(Ok(value))
 }
 
+const COMPARISONS: [Cmp; 6] = [Cmp::Lt, Cmp::Le, Cmp::Gt, Cmp::Ge, Cmp::Eq, Cmp::Ne];
+
+/// jaq takes plain function pointers, so the operator is a constant.
+fn comparison<const INDEX: usize>() -> Fun<Limited> {
+    let run = Native::<Limited>::new(|(mut context, _)| {
+        let (right, left) = (context.pop_var(), context.pop_var());
+        native::bome(Ok(numbers::compare_values(&left, COMPARISONS[INDEX], &right).into()))
+    });
+    (syntax::comparison_function(COMPARISONS[INDEX]), native::v(2), run)
+}
+
 fn functions() -> impl Iterator<Item = Fun<Limited>> {
     let json = jaq_json::funs::<Limited>()
         .map(|(name, arguments, run)| (if name == "fromjson" { "_fromjson" } else { name }, arguments, run));
     let check: Fun<Limited> = ("_check_depth", native::v(0), Native::<Limited>::new(check_depth));
-    jaq_core::funs().chain(jaq_std::funs()).chain(json).chain([check])
+    let comparisons = [
+        comparison::<0>,
+        comparison::<1>,
+        comparison::<2>,
+        comparison::<3>,
+        comparison::<4>,
+        comparison::<5>,
+    ];
+    jaq_core::funs().chain(jaq_std::funs()).chain(json).chain([check]).chain(comparisons.map(|make| make()))
 }
 
 /// A compiled query. It sees the value of a record, which has to be JSON.
@@ -99,6 +128,8 @@ fn functions() -> impl Iterator<Item = Fun<Limited>> {
 pub struct Query {
     text: String,
     filter: Arc<Filter<Limited>>,
+    fast_path: Option<Arc<FastPath>>,
+    has_variables: bool,
 }
 
 impl PartialEq for Query {
@@ -142,8 +173,15 @@ impl Query {
     fn compile_here(text: &str) -> Result<Self, String> {
         let own = load::parse(CHECKED_FROMJSON, |parser| parser.defs()).into_iter().flatten();
         let definitions = own.chain(jaq_core::defs()).chain(jaq_std::defs()).chain(jaq_json::defs());
+        let mut term = load::parse(text, |parser| parser.term());
+        let fast_path = term.as_mut().and_then(FastPath::of).map(Arc::new);
+        term.iter_mut().for_each(syntax::replace_comparisons);
+        // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
+        let code = if term.is_some() { REWRITTEN } else { text };
+        let rewritten = term.map(|body| Def { name: REWRITTEN, args: Vec::new(), body });
+        let definitions = definitions.map(|definition| -> Def<&str> { definition }).chain(rewritten);
         let arena = Arena::default();
-        let loaded = Loader::new(definitions).load(&arena, File { code: text, path: () });
+        let loaded = Loader::new(definitions).load(&arena, File { code, path: () });
         let modules = loaded.map_err(|errors| {
             let first = errors.into_iter().next().map(|(_, error)| error);
             let at = |rest: &str| if rest.is_empty() { "its end".to_owned() } else { format!("{rest:?}") };
@@ -158,33 +196,37 @@ impl Query {
             }
             .unwrap_or_else(|| "invalid jq query".to_owned())
         })?;
-        let compiler = Compiler::default().with_funs(functions()).with_global_vars(VARIABLES);
+        let has_variables = text.contains('$');
+        let variables = VARIABLES.into_iter().filter(|_| has_variables);
+        let compiler = Compiler::default().with_funs(functions()).with_global_vars(variables);
         let filter = compiler.compile(modules).map_err(|errors| {
             let names = errors.iter().flat_map(|(_, errors)| {
                 errors.iter().map(|(name, kind)| format!("{} {name}", kind.as_str()))
             });
             format!("there is no {}", names.collect::<Vec<_>>().join(", "))
         })?;
-        Ok(Self { text: text.to_owned(), filter: Arc::new(filter) })
+        Ok(Self { text: text.to_owned(), filter: Arc::new(filter), fast_path, has_variables })
     }
 
-    /// Applies `finish` to the first result for `value`; `None` if there is no result.
+    /// The members of `json` that the query names, if it reads nothing else.
+    fn scan<'a>(&'a self, json: &'a [u8]) -> Option<(&'a FastPath, Members<'a>)> {
+        let fast_path = self.fast_path.as_deref()?;
+        Some((fast_path, fast_path.scan(json)?))
+    }
+
+    /// Applies `finish` to the first result for `json`; `None` if there is no result.
     fn first<T: Send>(
         &self,
-        value: Option<&[u8]>,
+        (json, scanned): (&[u8], Option<&(&FastPath, Members<'_>)>),
         variables: impl Fn() -> [Val; 5] + Sync,
         finish: fn(Val) -> Option<T>,
     ) -> Result<Option<T>, QueryError> {
-        let Some(json) = value else { return Ok(None) };
-        // Brackets in plain text are not nesting.
-        let may_nest = matches!(json.trim_ascii_start().first(), Some(b'[' | b'{' | b'#'));
         within_budget(json.len(), |budget| {
-            if may_nest && !budget.admits(json) {
-                return Err(QueryError::TooDeep);
-            }
-            let value = read::parse_single(json).map_err(|_| QueryError::NotJson)?;
+            let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
+            let value = named.map_or_else(|| parse(json, budget), Ok)?;
             let evaluation = Evaluation { lut: &self.filter.lut, budget };
-            let context = Ctx::<Limited>::new(evaluation, Vars::new(variables()));
+            let variables = self.has_variables.then(&variables).into_iter().flatten();
+            let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
             let first = self.filter.id.run((context, value)).map(unwrap_valr).next();
             Ok(first.and_then(Result::ok).and_then(finish))
         })
@@ -193,22 +235,43 @@ impl Query {
     /// Whether the first result is neither false nor null. A null value never matches. Fails if the value is not JSON
     /// or a limit is exceeded.
     pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        let Some(json) = record.value else { return Ok(false) };
+        let scanned = self.scan(json);
+        if let Some(result) = scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)) {
+            return Ok(result.is_true());
+        }
         let is_true = |first| (!matches!(first, Val::Null | Val::Bool(false))).then_some(());
-        Ok(self.first(record.value, || variables(topic, record), is_true)?.is_some())
+        Ok(self.first((json, scanned.as_ref()), || variables(topic, record), is_true)?.is_some())
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
     pub fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, QueryError> {
+        let Some(json) = value else { return Ok(None) };
+        let scanned = self.scan(json);
+        if let Some(text) =
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.text())
+        {
+            return Ok(text.map(<[u8]>::to_vec));
+        }
         let print = |first| match first {
             Val::Null => None,
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
             other => Some(other.to_string().into_bytes()),
         };
-        match self.first(value, || [const { Val::Null }; 5], print) {
+        match self.first((json, scanned.as_ref()), || [const { Val::Null }; 5], print) {
             Err(QueryError::NotJson) => Ok(None),
             found => found,
         }
     }
+}
+
+fn parse(json: &[u8], budget: &Budget) -> Result<Val, QueryError> {
+    // Brackets in plain text are not nesting.
+    let may_nest = matches!(json.trim_ascii_start().first(), Some(b'[' | b'{' | b'#'));
+    if may_nest && !budget.admits(json) {
+        return Err(QueryError::TooDeep);
+    }
+    read::parse_single(json).map_err(|_| QueryError::NotJson)
 }
 
 #[cfg(test)]
@@ -217,15 +280,32 @@ mod tests {
 
     use super::*;
 
-    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
+    pub(crate) fn with_record<T>(value: &[u8], work: impl FnOnce(&RecordRef<'_>) -> T) -> T {
         let mut builder = BatchBuilder::new(Compression::NONE);
         let header = HeaderRef { key: b"source", value: Some(b"web") };
-        builder.append(1, Some(b"user-7"), Some(value.as_bytes()), [header]);
+        builder.append(1, Some(b"user-7"), Some(value), [header]);
         let bytes = builder.build().unwrap();
         let mut scratch = Scratch::new();
         let batch = BatchRef::first(&bytes).unwrap();
         let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
-        Query::compile(query).unwrap().test("orders", &records.next().unwrap().unwrap())
+        work(&records.next().unwrap().unwrap())
+    }
+
+    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
+        with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", record))
+    }
+
+    #[test]
+    fn numbers_are_compared_by_every_digit_wherever_the_comparison_is() {
+        let value = r#"{"sum":1234567890123.4567,"parts":[0.1]}"#;
+        for yes in [
+            ".sum < 1234567890123.4568 and .sum == 1234567890123.45670",
+            "[.[]] | any(. == 1234567890123.4568) | not",
+            "def small: . < 1234567890123.4568; .sum | small",
+            ".parts[0] * 2 == 0.2",
+        ] {
+            assert_eq!(test(yes, value), Ok(true), "{yes}");
+        }
     }
 
     #[test]

@@ -11,6 +11,8 @@ use crate::QueryError;
 
 /// How deeply arrays and objects may be nested, in a value and in a query.
 pub const DEPTH_MAX: usize = 5_000;
+/// How deeply a value may be nested to be parsed on the caller's stack.
+pub(crate) const SMALL_DEPTH_MAX: usize = 64;
 /// How many terms a query may evaluate for one record, and how many more for each byte of its value.
 const STEPS_MAX: u64 = 5_000_000;
 const STEPS_PER_BYTE: u64 = 50;
@@ -64,7 +66,7 @@ pub(crate) fn within_budget<T: Send>(
     value_bytes: usize,
     work: impl Fn(&Budget) -> Result<T, QueryError> + Sync,
 ) -> Result<T, QueryError> {
-    match Budget::new(64, 2_000, 256 << 10).spend(&work) {
+    match Budget::new(SMALL_DEPTH_MAX, 2_000, 256 << 10).spend(&work) {
         Err(QueryError::TooDeep | QueryError::Endless) => {
             let steps_max = STEPS_MAX + STEPS_PER_BYTE * value_bytes as u64;
             on_large_stack(|| Budget::new(DEPTH_MAX, steps_max, 32 << 20).spend(&work))?

@@ -1,0 +1,193 @@
+//! Checks JSON text and finds the members of an object, without building values.
+//!
+//! It accepts RFC 8259 and nothing else, except that strings are not checked for UTF-8. Callers hand whatever it
+//! rejects to a full parser, which knows extensions and explains errors.
+
+/// Whether `json` is one value, with arrays and objects nested at most `depth_max` deep.
+#[must_use]
+pub fn is_valid(json: &[u8], depth_max: usize) -> bool {
+    value(skip_space(json), depth_max).is_some_and(|rest| skip_space(rest).is_empty())
+}
+
+/// Calls `each` with the key (between its quotes, still escaped) and the value of each member of an object. Returns
+/// `None`, possibly after some calls, if `json` is not an object whose values are nested at most `depth_max` deep.
+#[inline]
+pub fn members<'a>(json: &'a [u8], depth_max: usize, each: impl FnMut(Key<'a>, &'a [u8])) -> Option<()> {
+    let rest = object(skip_space(json).strip_prefix(b"{")?, depth_max, each)?;
+    skip_space(rest).is_empty().then_some(())
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Key<'a> {
+    pub text: &'a [u8],
+    pub has_escapes: bool,
+}
+
+/// The position of the first byte that a string must escape; 8 if there is none.
+#[inline]
+#[must_use]
+pub fn first_special(bytes: [u8; 8]) -> usize {
+    const ONES: u64 = u64::from_le_bytes([1; 8]);
+    let word = u64::from_le_bytes(bytes);
+    // Subtracting sets the top bit of a smaller byte. A borrow can only mark bytes after the first match.
+    let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit));
+    let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+    let found = (below(word, b' ') | equal(b'"') | equal(b'\\')) & !word & (ONES << 7);
+    found.trailing_zeros() as usize / 8
+}
+
+#[inline]
+fn skip_space(mut json: &[u8]) -> &[u8] {
+    while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = json {
+        json = rest;
+    }
+    json
+}
+
+/// This and the functions below return what follows the part that they have checked.
+#[inline]
+fn value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
+    match json.split_first()? {
+        (b'"', rest) => Some(string(rest)?.0),
+        (b'0'..=b'9', _) => number(json),
+        _ => other_value(json, depth_max),
+    }
+}
+
+fn other_value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
+    match json.split_first()? {
+        (b'-', rest) => number(rest),
+        (b'{', rest) => object(rest, depth_max.checked_sub(1)?, |_, _| {}),
+        (b'[', rest) => array(rest, depth_max.checked_sub(1)?),
+        (b't', rest) => rest.strip_prefix(b"rue"),
+        (b'f', rest) => rest.strip_prefix(b"alse"),
+        (b'n', rest) => rest.strip_prefix(b"ull"),
+        _ => None,
+    }
+}
+
+#[inline]
+fn object<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(Key<'a>, &'a [u8])) -> Option<&'a [u8]> {
+    let mut rest = skip_space(json);
+    if let [b'}', rest @ ..] = rest {
+        return Some(rest);
+    }
+    loop {
+        let key = rest.strip_prefix(b"\"")?;
+        let (after_key, has_escapes) = string(key)?;
+        let member = skip_space(skip_space(after_key).strip_prefix(b":")?);
+        rest = value(member, depth_max)?;
+        let text = &key[..key.len() - after_key.len() - 1];
+        each(Key { text, has_escapes }, &member[..member.len() - rest.len()]);
+        match skip_space(rest).split_first()? {
+            (b',', next) => rest = skip_space(next),
+            (b'}', rest) => return Some(rest),
+            _ => return None,
+        }
+    }
+}
+
+fn array(json: &[u8], depth_max: usize) -> Option<&[u8]> {
+    let mut rest = skip_space(json);
+    if let [b']', rest @ ..] = rest {
+        return Some(rest);
+    }
+    loop {
+        match skip_space(value(rest, depth_max)?).split_first()? {
+            (b',', next) => rest = skip_space(next),
+            (b']', rest) => return Some(rest),
+            _ => return None,
+        }
+    }
+}
+
+/// Starts after the opening quote. Also returns whether the string has escapes.
+#[inline]
+fn string(mut json: &[u8]) -> Option<(&[u8], bool)> {
+    let mut has_escapes = false;
+    loop {
+        while let Some(word) = json.first_chunk() {
+            let plain = first_special(*word);
+            if plain < word.len() {
+                json = &json[plain..];
+                break;
+            }
+            json = &json[word.len()..];
+        }
+        json = match json.split_first()? {
+            (b'"', rest) => return Some((rest, has_escapes)),
+            (b'\\', rest) => {
+                has_escapes = true;
+                escape(rest)?
+            }
+            (..b' ', _) => return None,
+            (_, rest) => rest,
+        };
+    }
+}
+
+/// Starts after the backslash. Surrogates must come in pairs.
+fn escape(json: &[u8]) -> Option<&[u8]> {
+    if let [b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..] = json {
+        return Some(rest);
+    }
+    match code_unit(json.strip_prefix(b"u")?)? {
+        (0xd800..0xdc00, rest) => {
+            let (low, rest) = code_unit(rest.strip_prefix(b"\\u")?)?;
+            (0xdc00..0xe000).contains(&low).then_some(rest)
+        }
+        (0xdc00..0xe000, _) => None,
+        (_, rest) => Some(rest),
+    }
+}
+
+fn code_unit(json: &[u8]) -> Option<(u32, &[u8])> {
+    let (hex, rest) = json.split_first_chunk::<4>()?;
+    let unit = hex.iter().try_fold(0, |unit, digit| Some(unit * 16 + char::from(*digit).to_digit(16)?))?;
+    Some((unit, rest))
+}
+
+/// Starts after the sign.
+#[inline]
+fn number(json: &[u8]) -> Option<&[u8]> {
+    let mut rest = json.strip_prefix(b"0").or_else(|| digits(json))?;
+    if let [b'.', fraction @ ..] = rest {
+        rest = digits(fraction)?;
+    }
+    match rest {
+        [b'e' | b'E', b'+' | b'-', exponent @ ..] | [b'e' | b'E', exponent @ ..] => digits(exponent),
+        _ => Some(rest),
+    }
+}
+
+#[inline]
+fn digits(json: &[u8]) -> Option<&[u8]> {
+    let count = json.iter().take_while(|byte| byte.is_ascii_digit()).count();
+    (count > 0).then(|| &json[count..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_special_byte_is_found_whatever_surrounds_it() {
+        let is_special = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'\\');
+        for (filler, byte) in (0..=u8::MAX).flat_map(|filler| (0..=u8::MAX).map(move |byte| (filler, byte))) {
+            for at in [0, 3, 7] {
+                let mut word = [filler; 8];
+                word[at] = byte;
+                assert_eq!(first_special(word), word.iter().position(is_special).unwrap_or(8), "{word:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn members_are_found_with_their_text() {
+        let mut found = Vec::new();
+        let json = br#" { "a" : [1, {"b":"}"}] ,"c\n":-1.50e+3}"#;
+        assert_eq!(members(json, 2, |key, value| found.push((key.text, key.has_escapes, value))), Some(()));
+        assert_eq!(found, [(&b"a"[..], false, &br#"[1, {"b":"}"}]"#[..]), (br"c\n", true, b"-1.50e+3")]);
+        assert_eq!(members(json, 1, |_, _| {}), None);
+    }
+}

@@ -1,0 +1,109 @@
+//! Compares numbers by their decimal digits.
+//!
+//! jaq keeps the text of a number, but compares it as a double, so that 1234567890123.4567 would equal
+//! 1234567890123.4568. Results of arithmetic are doubles, and are still compared as such.
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+
+use jaq_core::ops::Cmp;
+use jaq_json::{Num, Val};
+
+pub(crate) fn compare_values(left: &Val, operator: Cmp, right: &Val) -> bool {
+    let has_fraction = |value: &Val| matches!(value, Val::Num(Num::Dec(_)));
+    if (has_fraction(left) || has_fraction(right))
+        && let (Some(left), Some(right)) = (digits(left), digits(right))
+        && let Some(order) = compare(left.as_bytes(), right.as_bytes())
+    {
+        return operator.run(&order, &Ordering::Equal);
+    }
+    operator.run(left, right)
+}
+
+fn digits(value: &Val) -> Option<Cow<'_, str>> {
+    match value {
+        Val::Num(Num::Dec(text)) => Some(Cow::Borrowed(text)),
+        Val::Num(integer @ (Num::Int(_) | Num::BigInt(_))) => Some(Cow::Owned(integer.to_string())),
+        _ => None,
+    }
+}
+
+/// Orders the text of two numbers. `None` if an exponent does not fit 32 bits.
+pub(crate) fn compare(left: &[u8], right: &[u8]) -> Option<Ordering> {
+    let is_natural = |text: &[u8]| text.first() != Some(&b'0') && text.iter().all(u8::is_ascii_digit);
+    if is_natural(left) && is_natural(right) {
+        return Some(left.len().cmp(&right.len()).then_with(|| left.iter().cmp(right)));
+    }
+    let (left, right) = (Decimal::parse(left)?, Decimal::parse(right)?);
+    let magnitude = || left.exponent.cmp(&right.exponent).then_with(|| left.digits().cmp(right.digits()));
+    Some(match (left.sign, right.sign) {
+        (1, 1) => magnitude(),
+        (-1, -1) => magnitude().reverse(),
+        (left, right) => left.cmp(&right),
+    })
+}
+
+/// sign × 0.DIGITS × 10^exponent
+struct Decimal<'a> {
+    sign: i8,
+    /// From the first to the last digit that is not zero. It may contain the decimal point.
+    significand: &'a [u8],
+    exponent: i64,
+}
+
+impl<'a> Decimal<'a> {
+    fn parse(text: &'a [u8]) -> Option<Self> {
+        let (sign, text) = match text {
+            [b'-', rest @ ..] => (-1, rest),
+            [b'+', rest @ ..] | rest => (1, rest),
+        };
+        let (mantissa, exponent) = match text.iter().position(|byte| matches!(byte, b'e' | b'E')) {
+            Some(at) => (&text[..at], str::from_utf8(&text[at + 1..]).ok()?.parse::<i32>().ok()?),
+            None => (text, 0),
+        };
+        let is_significant = |byte: &u8| matches!(byte, b'1'..=b'9');
+        let Some(first) = mantissa.iter().position(is_significant) else {
+            return Some(Self { sign: 0, significand: &[], exponent: 0 });
+        };
+        let last = mantissa.iter().rposition(is_significant)?;
+        let point = mantissa.iter().position(|byte| *byte == b'.').unwrap_or(mantissa.len());
+        let exponent = i64::from(exponent) + point as i64 - first as i64 + i64::from(first > point);
+        Some(Self { sign, significand: &mantissa[first..=last], exponent })
+    }
+
+    fn digits(&self) -> impl Iterator<Item = &u8> {
+        self.significand.iter().filter(|byte| **byte != b'.')
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_are_ordered_by_every_digit() {
+        let ascending: [&[&str]; 11] = [
+            &["-1e400"],
+            &["-10", "-1e1", "-10.00"],
+            &["-0.5"],
+            &["0", "-0", "0.000", "0e9"],
+            &["1e-8", "0.00000001", "0.001e-5"],
+            &["7", "007", "+7", "0.7E+1"],
+            &["10.5", "105e-1"],
+            &["100"],
+            &["1234567890123.4567"],
+            &["1234567890123.4568"],
+            &["123456789012345678901234567890"],
+        ];
+        let ranked = || {
+            ascending.iter().enumerate().flat_map(|(rank, same)| same.iter().map(move |text| (rank, text)))
+        };
+        for (left_rank, left) in ranked() {
+            for (right_rank, right) in ranked() {
+                let order = compare(left.as_bytes(), right.as_bytes());
+                assert_eq!(order, Some(left_rank.cmp(&right_rank)), "{left} {right}");
+            }
+        }
+        assert_eq!(compare(b"1e99999999999", b"1"), None);
+    }
+}

@@ -1,0 +1,125 @@
+//! Analyzes and rewrites the syntax tree of a query.
+
+use jaq_core::load::lex::StrPart;
+use jaq_core::load::parse::{self, BinaryOp, Pattern};
+use jaq_core::ops::Cmp;
+use jaq_core::path::Part;
+
+pub(crate) type Term<'s> = parse::Term<&'s str>;
+
+/// The native functions that replace the comparison operators.
+pub(crate) const fn comparison_function(operator: Cmp) -> &'static str {
+    match operator {
+        Cmp::Lt => "_lt",
+        Cmp::Le => "_le",
+        Cmp::Gt => "_gt",
+        Cmp::Ge => "_ge",
+        Cmp::Eq => "_eq",
+        Cmp::Ne => "_ne",
+    }
+}
+
+/// Replaces each comparison operator by a call of its [`comparison_function`].
+pub(crate) fn replace_comparisons(term: &mut Term<'_>) {
+    let mut open = vec![term];
+    while let Some(term) = open.pop() {
+        if let Term::BinOp(left, BinaryOp::Cmp(operator), right) = term {
+            let operands = vec![std::mem::take(&mut **left), std::mem::take(&mut **right)];
+            *term = Term::Call(comparison_function(*operator), operands);
+        }
+        open.extend(children(term));
+    }
+}
+
+/// The names of the input's members that `term` can see; `None` if it may see the input as a whole.
+pub(crate) fn named_members(term: &mut Term<'_>) -> Option<Vec<String>> {
+    let (mut names, mut open) = (Vec::new(), vec![term]);
+    while let Some(term) = open.pop() {
+        match term {
+            Term::Path(start, path) if matches!(**start, Term::Id) => {
+                let Some((Part::Index(name), _)) = path.0.first() else { return None };
+                names.push(constant_string(name)?);
+                // The first child is the `.` before the name.
+                open.extend(children(term).into_iter().skip(1));
+            }
+            // The right side of a pipe and a `catch` have another input.
+            Term::BinOp(_, BinaryOp::Pipe(None), _) | Term::TryCatch(..) => {
+                open.extend(children(term).into_iter().take(1));
+            }
+            _ if only_passes_input_on(term) => open.extend(children(term)),
+            _ => return None,
+        }
+    }
+    names.sort();
+    names.dedup();
+    Some(names)
+}
+
+/// Whether `term` does nothing with its input except to give it to its children.
+fn only_passes_input_on(term: &Term<'_>) -> bool {
+    match term {
+        Term::Num(_) | Term::Var(_) | Term::Str(..) | Term::Arr(_) | Term::Neg(_) | Term::Path(..) => true,
+        Term::IfThenElse(_, otherwise) => otherwise.is_some(),
+        Term::Obj(members) => members.iter().all(|(_, value)| value.is_some()),
+        Term::Call(name, arguments) => {
+            arguments.is_empty() && matches!(*name, "true" | "false" | "null" | "empty")
+        }
+        Term::BinOp(_, operator, _) => matches!(
+            operator,
+            BinaryOp::Pipe(Some(Pattern::Var(_)))
+                | BinaryOp::Comma
+                | BinaryOp::Alt
+                | BinaryOp::Or
+                | BinaryOp::And
+                | BinaryOp::Math(_)
+                | BinaryOp::Cmp(_)
+        ),
+        _ => false,
+    }
+}
+
+/// The value of a string without interpolations.
+pub(crate) fn constant_string(term: &Term<'_>) -> Option<String> {
+    let Term::Str(None, parts) = term else { return None };
+    let text = |part: &StrPart<&str, Term<'_>>| match part {
+        StrPart::Str(text) => Some((*text).to_owned()),
+        StrPart::Char(character) => Some(character.to_string()),
+        StrPart::Term(_) => None,
+    };
+    parts.iter().map(text).collect()
+}
+
+/// The terms directly inside `term`, in order, except for the keys of patterns.
+fn children<'t, 's>(term: &'t mut Term<'s>) -> Vec<&'t mut Term<'s>> {
+    match term {
+        Term::Id | Term::Recurse | Term::Num(_) | Term::Break(_) | Term::Var(_) | Term::Arr(None) => {
+            Vec::new()
+        }
+        Term::Arr(Some(inner)) | Term::Neg(inner) | Term::Label(_, inner) => vec![inner],
+        Term::BinOp(left, _, right) => vec![left, right],
+        Term::Call(_, arguments) => arguments.iter_mut().collect(),
+        Term::Str(_, parts) => parts
+            .iter_mut()
+            .filter_map(|part| if let StrPart::Term(term) = part { Some(term) } else { None })
+            .collect(),
+        Term::Obj(members) => {
+            members.iter_mut().flat_map(|(key, value)| [key].into_iter().chain(value)).collect()
+        }
+        Term::Fold(_, source, _, arguments) => [&mut **source].into_iter().chain(arguments).collect(),
+        Term::TryCatch(body, handler) => [&mut **body].into_iter().chain(handler.as_deref_mut()).collect(),
+        Term::IfThenElse(branches, otherwise) => {
+            let branches = branches.iter_mut().flat_map(|(condition, then)| [condition, then]);
+            branches.chain(otherwise.as_deref_mut()).collect()
+        }
+        Term::Def(definitions, body) => {
+            definitions.iter_mut().map(|one| &mut one.body).chain([&mut **body]).collect()
+        }
+        Term::Path(start, path) => {
+            let indexes = path.0.iter_mut().flat_map(|(part, _)| match part {
+                Part::Index(index) => [Some(index), None],
+                Part::Range(from, to) => [from.as_mut(), to.as_mut()],
+            });
+            [&mut **start].into_iter().chain(indexes.flatten()).collect()
+        }
+    }
+}
