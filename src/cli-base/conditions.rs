@@ -7,7 +7,7 @@ use crate::exit::usage;
 use crate::output::Output;
 
 /// Conditions that must all match.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub struct Conditions {
     queries: Vec<Query>,
     /// Records whose value was not JSON.

@@ -238,11 +238,15 @@ impl Output {
     }
 
     /// The data that [`Output::in_memory`] has collected.
-    pub fn text(&self) -> &str {
+    pub fn bytes(&self) -> &[u8] {
         match &self.sink {
-            Sink::Memory(bytes) => std::str::from_utf8(bytes).unwrap_or("(not UTF-8)"),
-            _ => "",
+            Sink::Memory(bytes) => bytes,
+            _ => &[],
         }
+    }
+
+    pub fn text(&self) -> &str {
+        std::str::from_utf8(self.bytes()).unwrap_or("(not UTF-8)")
     }
 }
 

@@ -93,7 +93,7 @@ fn json_that_is_not_one_object_a_line_names_the_command_that_makes_it_so() {
         ("{\n  \"value\": \"a\"\n}\n", "jq -c ."),
         ("[\n  {\"value\": \"a\"}\n]\n", "jq -c .[]"),
         ("[{\"value\":\"a\"}]\n", "jq -c .[]"),
-        ("{\"value\":{\"id\":1}}\n", "jq -c \".value |= tojson\""),
+        ("{\"payload\":{\"id\":1}}\n", "jq -c \".payload |= tojson\""),
     ] {
         let said =
             desk.klamm(&["produce", "t", "--json"], Some(&desk.save("in", saved.as_bytes()))).failed(1);

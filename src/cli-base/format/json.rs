@@ -1,7 +1,8 @@
 //! Reads and writes records as JSON, one object per line.
 //!
 //! Output: `{"topic","partition","offset","timestamp","timestamp_type","key","value","headers":[{"key","value"}]}`.
-//! Bytes that are not UTF-8 are written under the same name with the suffix `_base64`.
+//! Bytes that are not UTF-8 are written under the same name with the suffix `_base64`. A key or value that is neither
+//! a string nor null stands for its own text.
 //!
 //! Input: the same, or the output of `kcat -J` (`payload`, `ts`, `tstype`, headers as a flat array). Unknown fields are
 //! errors, so that a mistyped `"vlaue"` does not become a tombstone.
@@ -10,6 +11,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_query::json::{self, first_special};
 use klamm_record::HeaderRef;
 use serde_json::{Map, Value};
 
@@ -32,8 +34,41 @@ const IGNORED: &[&str] = &[
     "control",
 ];
 
+/// The nesting that serde_json reads.
+const DEPTH_MAX: usize = 127;
+
 /// Appends `record` as one line.
 pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
+    write_with(record, out, |out| write_part("value", record.value, record.is_decoded.1, out));
+}
+
+/// Like [`write`], but embeds a value that is a JSON object, array, number or boolean. JSON's strings and null stay
+/// quoted, since they could not be told from text and from a tombstone.
+pub fn write_with_json_value(record: &RecordView<'_>, out: &mut Vec<u8>) {
+    let is_embedded = |value: &&str| {
+        !value.trim_ascii_start().starts_with(['"', 'n']) && json::is_valid(value.as_bytes(), DEPTH_MAX - 1)
+    };
+    let text = record.value.filter(|_| !record.is_decoded.1).and_then(|value| str::from_utf8(value).ok());
+    let Some(text) = text.filter(is_embedded) else { return write(record, out) };
+    write_with(record, out, |out| {
+        let line = on_one_line(text);
+        write_part("value", Some(line.as_bytes()), true, out);
+        if line.len() < text.len() {
+            out.extend_from_slice(b",\"value_text\":");
+            write_string(text, out);
+        }
+    });
+}
+
+/// Removes line breaks, indentation and the space around valid JSON, none of which can be inside a string.
+fn on_one_line(json: &str) -> Cow<'_, str> {
+    match memchr::memchr2(b'\n', b'\r', json.as_bytes()) {
+        Some(_) => json.split(['\n', '\r']).map(str::trim_ascii).collect(),
+        None => Cow::Borrowed(json.trim_ascii()),
+    }
+}
+
+fn write_with(record: &RecordView<'_>, out: &mut Vec<u8>, write_value: impl FnOnce(&mut Vec<u8>)) {
     out.extend_from_slice(b"{\"topic\":");
     write_string(record.topic, out);
     out.extend_from_slice(b",\"partition\":");
@@ -47,7 +82,7 @@ pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
     out.extend_from_slice(b"\",");
     write_part("key", record.key, record.is_decoded.0, out);
     out.push(b',');
-    write_part("value", record.value, record.is_decoded.1, out);
+    write_value(out);
     out.extend_from_slice(b",\"headers\":[");
     for (index, header) in record.headers.iter().enumerate() {
         out.extend_from_slice(if index > 0 { b",{" } else { b"{" });
@@ -58,6 +93,7 @@ pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
 }
 
 /// A part that was decoded with a schema is embedded as JSON instead of as a string.
+#[inline]
 fn write_part(name: &str, bytes: Option<&[u8]>, is_json: bool, out: &mut Vec<u8>) {
     match bytes {
         Some(json) if is_json => {
@@ -76,6 +112,7 @@ fn write_header(header: &HeaderRef<'_>, out: &mut Vec<u8>) {
 }
 
 /// `"name":"text"`, `"name":null` or `"name_base64":"…"`.
+#[inline]
 fn write_bytes(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     out.push(b'"');
     out.extend_from_slice(name.as_bytes());
@@ -93,42 +130,53 @@ fn write_bytes(name: &str, bytes: Option<&[u8]>, out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a JSON string. Runs of characters that need no escape are copied in bulk.
+/// Appends a JSON string.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
     out.push(b'"');
-    let bytes = text.as_bytes();
-    let mut from = 0;
-    for (at, &byte) in bytes.iter().enumerate() {
-        if byte >= 0x20 && byte != b'"' && byte != b'\\' {
-            continue;
-        }
-        out.extend_from_slice(&bytes[from..at]);
-        from = at + 1;
-        match byte {
-            b'"' => out.extend_from_slice(b"\\\""),
-            b'\\' => out.extend_from_slice(b"\\\\"),
-            b'\n' => out.extend_from_slice(b"\\n"),
-            b'\r' => out.extend_from_slice(b"\\r"),
-            b'\t' => out.extend_from_slice(b"\\t"),
-            control => out.extend_from_slice(format!("\\u{control:04x}").as_bytes()),
+    let mut rest = text.as_bytes();
+    // JSON in a string has a quote every few bytes. Copying a fixed size and taking some back is faster than copying
+    // each short run exactly.
+    while let Some(word) = rest.first_chunk() {
+        out.extend_from_slice(word);
+        let plain = first_special(*word);
+        match word.get(plain) {
+            Some(special) => {
+                out.truncate(out.len() - word.len() + plain);
+                write_byte(*special, out);
+                rest = &rest[plain + 1..];
+            }
+            None => rest = &rest[word.len()..],
         }
     }
-    out.extend_from_slice(&bytes[from..]);
+    rest.iter().for_each(|byte| write_byte(*byte, out));
     out.push(b'"');
+}
+
+#[inline]
+fn write_byte(byte: u8, out: &mut Vec<u8>) {
+    match byte {
+        b'"' | b'\\' => out.extend_from_slice(&[b'\\', byte]),
+        b' '.. => out.push(byte),
+        control => write_control(control, out),
+    }
+}
+
+fn write_control(control: u8, out: &mut Vec<u8>) {
+    match control {
+        b'\n' => out.extend_from_slice(b"\\n"),
+        b'\r' => out.extend_from_slice(b"\\r"),
+        b'\t' => out.extend_from_slice(b"\\t"),
+        _ => out.extend_from_slice(format!("\\u{control:04x}").as_bytes()),
+    }
 }
 
 pub fn read(line: &[u8]) -> Result<InputRecord<'static>, String> {
     read_with(line, (false, false))
 }
 
-/// Like [`read`], but a key or value that has a schema may be any JSON value.
+/// Like [`read`]. A key or value that has a schema is JSON, even if it is a string.
 pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'static>, String> {
-    let mut value: Value = serde_json::from_slice(line).map_err(|error| not_json(line, &error))?;
-    for (name, has_schema) in [("key", has_schemas.0), ("value", has_schemas.1)] {
-        if let Some(part) = value.get_mut(name).filter(|part| has_schema && !part.is_null()) {
-            *part = part.to_string().into();
-        }
-    }
+    let value = parse_with_parts_as_text(line, has_schemas)?;
     let mut object =
         match value {
             Value::Object(object) => object,
@@ -142,6 +190,8 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
     let value = bytes(&mut object, &["value", "payload"])?.ok_or_else(|| {
         "missing \"value\" (or \"value_base64\" or \"payload\"); a tombstone is \"value\":null".to_owned()
     })?;
+    let original = object.remove("value_text");
+    let value = value.map(|value| with_original_spacing(value, original));
     let record = InputRecord {
         topic: topic(&mut object)?,
         partition: partition(&mut object)?,
@@ -153,6 +203,56 @@ pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'
     match object.keys().find(|name| !IGNORED.contains(&name.as_str())) {
         Some(name) => Err(format!("unknown record field {name:?}")),
         None => Ok(record),
+    }
+}
+
+/// Parses `line`, with a key or value that is embedded JSON as a string of its exact text.
+fn parse_with_parts_as_text(line: &[u8], has_schemas: (bool, bool)) -> Result<Value, String> {
+    let mut embedded = Vec::new();
+    let scanned = json::members(line, DEPTH_MAX - 1, |key, text| {
+        let name = match key.has_escapes {
+            true => Cow::Owned(unescaped(key.text).into_bytes()),
+            false => Cow::Borrowed(key.text),
+        };
+        let (name, has_schema) = match &*name {
+            b"key" => ("key", has_schemas.0),
+            b"value" => ("value", has_schemas.1),
+            _ => return,
+        };
+        embedded.retain(|(earlier, _)| *earlier != name);
+        if text != b"null" && (has_schema || !text.starts_with(b"\"")) {
+            embedded.push((name, text));
+        }
+    });
+    let parse = |json| serde_json::from_slice::<Value>(json).map_err(|error| not_json(line, &error));
+    if scanned.is_none() || embedded.is_empty() || str::from_utf8(line).is_err() {
+        return parse(line);
+    }
+    // The parts are blanked out, since serde_json refuses numbers beyond the range of a double.
+    let mut rest = line.to_vec();
+    for (_, text) in &embedded {
+        let start = text.as_ptr().addr() - line.as_ptr().addr();
+        rest[start..start + text.len()].fill(b' ');
+        rest[start] = b'0';
+    }
+    let mut value = parse(&rest)?;
+    for (name, text) in embedded {
+        value[name] = String::from_utf8_lossy(text).into();
+    }
+    Ok(value)
+}
+
+fn unescaped(text: &[u8]) -> String {
+    serde_json::from_slice(&[b"\"", text, b"\""].concat()).unwrap_or_default()
+}
+
+/// `"value_text"` restores the line breaks of a value, unless the value has been changed since it was printed.
+fn with_original_spacing(value: Cow<'static, [u8]>, original: Option<Value>) -> Cow<'static, [u8]> {
+    match original {
+        Some(Value::String(text)) if on_one_line(&text).as_bytes() == &*value => {
+            Cow::Owned(text.into_bytes())
+        }
+        _ => value,
     }
 }
 
@@ -282,6 +382,7 @@ fn flat_headers(list: Vec<Value>) -> Result<Vec<InputHeader<'static>>, String> {
 #[cfg(test)]
 mod tests {
     use klamm_record::TimestampType;
+    use proptest::test_runner::{Config as ProptestConfig, RngSeed};
 
     use super::super::{BatchInfo, LogOffsets};
     use super::*;
@@ -347,6 +448,54 @@ mod tests {
     }
 
     #[test]
+    fn json_values_are_embedded_and_read_back_byte_for_byte() {
+        let too_deep = format!("{}{}", "[".repeat(DEPTH_MAX), "]".repeat(DEPTH_MAX));
+        let deepest = &too_deep[1..too_deep.len() - 1];
+        for (value, embedded) in [
+            (r#"{"a": [1.50, 1e999], "a":"\u00e4"}"#, Some(r#"{"a": [1.50, 1e999], "a":"\u00e4"}"#)),
+            ("123456789012345678901234567890", Some("123456789012345678901234567890")),
+            ("{\r\n  \"a\": \" b \"\n}\n", Some(r#"{"a": " b "}"#)),
+            (" true", Some("true")),
+            (deepest, Some(deepest)),
+            (&too_deep, None),
+            ("null", None),
+            ("\"quoted\"", None),
+            ("007", None),
+            ("{\"a\":", None),
+            ("", None),
+        ] {
+            let mut line = Vec::new();
+            write_with_json_value(&view(Some(b"7"), Some(value.as_bytes())), &mut line);
+            let line = String::from_utf8(line).unwrap();
+            let expected = embedded.map_or_else(|| Value::from(value).to_string(), str::to_owned);
+            assert!(line.contains(&format!("\"key\":\"7\",\"value\":{expected},")), "{line}");
+            assert_eq!(line.lines().count(), 1);
+            assert_eq!(read(line.as_bytes()).unwrap().value.as_deref(), Some(value.as_bytes()), "{line}");
+        }
+        let edited = read(br#"{"value":[2],"value_text":"[1]\n"}"#).unwrap();
+        assert_eq!(edited.value.as_deref(), Some(&b"[2]"[..]));
+    }
+
+    #[test]
+    fn parts_with_a_schema_keep_their_text() {
+        let record =
+            read_with(br#"{"k\u0065y":"a","value":{"sum":1234567890123.4567}}"#, (true, true)).unwrap();
+        assert_eq!(record.key.as_deref(), Some(&br#""a""#[..]));
+        assert_eq!(record.value.as_deref(), Some(&br#"{"sum":1234567890123.4567}"#[..]));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn strings_are_escaped_as_serde_json_does(text in "[a-c\"\\\\\n\r\t\u{1}\u{1f} \u{7f}ä🙂]{0,40}") {
+            let mut out = Vec::new();
+            write_string(&text, &mut out);
+            proptest::prop_assert_eq!(out, serde_json::to_vec(&text).unwrap());
+        }
+    }
+
+    #[test]
     fn kcats_shape_is_read() {
         let line = br#"{"topic":"t","partition":0,"offset":1,"tstype":"create","ts":1700000000000,"broker":1,
             "headers":["a","1","b",null],"key":"k","payload":"p"}"#;
@@ -365,7 +514,7 @@ mod tests {
             ("{}", "\"value\""),
             ("{\"key\":\"a\"}", "\"value\""),
             ("{\"vlaue\":\"a\",\"value\":\"b\"}", "vlaue"),
-            ("{\"value\":1}", "neither"),
+            ("{\"payload\":1}", "neither"),
             ("{\"value\":\"a\",\"payload\":\"b\"}", "duplicates"),
             ("{\"value\":\"a\",\"partition\":-1}", "partition"),
             ("{\"value\":\"a\",\"partition\":1.5}", "partition"),

@@ -14,7 +14,7 @@ use klamm_record::{HeaderRef, TimestampType};
 
 use super::RecordView;
 use super::terminal::{escape_from, escape_json, escape_text};
-use super::verbs::{NumberForm, Piece, TextForm, decimal, pieces};
+use super::verbs::{NumberForm, Piece, TextForm, pieces};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
@@ -140,6 +140,12 @@ impl OutputFormat {
             [Step::Text(Text::Value, TextForm::Raw), Step::Literal(delimiter)] => Some(delimiter),
             _ => None,
         }
+    }
+
+    /// Whether the format prints record numbers, which depend on all earlier records.
+    #[must_use]
+    pub fn counts_records(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Number(Number::Iteration, _)))
     }
 
     /// Appends `record`, whose number is `iteration`, to `out`.
@@ -396,7 +402,7 @@ pub(super) fn timestamp_type_name(timestamp_ms: i64, kind: TimestampType) -> &'s
 }
 
 pub fn write_decimal(number: i64, out: &mut Vec<u8>) {
-    out.extend_from_slice(decimal(number, &mut [0; 20]));
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
 }
 
 #[cfg(test)]

@@ -131,7 +131,7 @@ impl NumberForm {
     pub(super) fn write(self, number: i64, out: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Ascii | Self::Digits(_) => {
-                out.extend_from_slice(decimal(number, &mut [0; 20]));
+                super::output::write_decimal(number, out);
             }
             Self::Hex(None) => out.extend_from_slice(format!("{number:x}").as_bytes()),
             Self::Hex(Some(width)) => {
@@ -207,25 +207,6 @@ fn text_number(bytes: &[u8], radix: u32) -> Option<i64> {
         return u64::from_str_radix(text, 16).ok().map(|bits| bits as i64);
     }
     i64::from_str_radix(text, radix).ok()
-}
-
-/// Formats `number` at the end of `buffer`.
-pub(super) fn decimal(number: i64, buffer: &mut [u8; 20]) -> &[u8] {
-    let mut rest = number.unsigned_abs();
-    let mut at = buffer.len();
-    loop {
-        at -= 1;
-        buffer[at] = b'0' + (rest % 10) as u8;
-        rest /= 10;
-        if rest == 0 {
-            break;
-        }
-    }
-    if number < 0 {
-        at -= 1;
-        buffer[at] = b'-';
-    }
-    &buffer[at..]
 }
 
 /// A token of a format string.
@@ -330,13 +311,6 @@ mod tests {
     fn a_number_that_does_not_fit_is_an_error() {
         for (form, number) in [("big8", 255), ("big16", 65_535), ("hex4", 16), ("little32", -2)] {
             assert!(NumberForm::parse(form).unwrap().write(number, &mut Vec::new()).is_err(), "{form}");
-        }
-    }
-
-    #[test]
-    fn decimals_print_to_the_ends_of_the_range() {
-        for number in [0, 7, -1, i64::MAX, i64::MIN] {
-            assert_eq!(decimal(number, &mut [0; 20]), number.to_string().as_bytes());
         }
     }
 

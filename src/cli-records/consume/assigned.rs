@@ -12,6 +12,7 @@ use klamm_client::{Assignment, ClientConfig, Consumer, ConsumerEvent, Fetched};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::filter::Filter;
+use super::pipeline::Pipeline;
 use super::print::{Printer, ReportedRecords};
 use super::range::Range;
 use super::source::{Source, Span, is_among};
@@ -157,11 +158,23 @@ impl Reader<'_> {
         let mut consumer = self.start(assignments)?;
         let mut refresh_at =
             if read_options.ends { Duration::MAX } else { self.clock.elapsed() + METADATA_REFRESH_INTERVAL };
+        let mut pipeline = Pipeline::default();
         while !printer.is_done() {
-            match self.next(&mut consumer, refresh_at)? {
+            let ready = self.ready(&mut consumer, refresh_at);
+            match &ready {
+                None if !pipeline.is_empty() => {
+                    self.print_oldest(&mut pipeline, printer)?;
+                    continue;
+                }
+                Some(Next::ConsumerEvent(ConsumerEvent::Data(_))) => {}
+                // Messages follow the records that were fetched before them.
+                _ => self.print_while(&mut pipeline, printer, |pipeline| !pipeline.is_empty())?,
+            }
+            match ready.map_or_else(|| self.wait(&mut consumer, refresh_at), Ok)? {
+                _ if printer.is_done() => break,
                 Next::ConsumerEvent(pulled) => {
                     if let ConsumerEvent::Data(fetched) = &pulled {
-                        self.print(fetched, printer)?;
+                        self.submit(fetched, &mut pipeline, printer)?;
                     }
                     if !read_options.ends && matches!(pulled, ConsumerEvent::TopicRecreated { .. }) {
                         refresh_at = Duration::ZERO;
@@ -194,17 +207,54 @@ impl Reader<'_> {
         printed.map_err(|error| self.notices.explain(error, fetched, self.output))
     }
 
-    /// Flushes stdout before blocking.
+    fn submit(
+        &mut self,
+        fetched: &Fetched,
+        pipeline: &mut Pipeline,
+        printer: &mut Printer,
+    ) -> anyhow::Result<()> {
+        if !pipeline.submit(fetched, printer) {
+            return self.print(fetched, printer);
+        }
+        self.print_while(pipeline, printer, Pipeline::is_full)
+    }
+
+    fn print_while(
+        &mut self,
+        pipeline: &mut Pipeline,
+        printer: &mut Printer,
+        condition: fn(&Pipeline) -> bool,
+    ) -> anyhow::Result<()> {
+        while condition(pipeline) && !printer.is_done() && !self.interrupt.is_set() {
+            self.print_oldest(pipeline, printer)?;
+        }
+        Ok(())
+    }
+
+    fn print_oldest(&mut self, pipeline: &mut Pipeline, printer: &mut Printer) -> anyhow::Result<()> {
+        if let Some(rest) = pipeline.write_oldest(printer, self.output)? {
+            self.print(&rest, printer)?;
+        }
+        self.idle_since = self.clock.elapsed();
+        Ok(())
+    }
+
     fn next(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
+        self.ready(consumer, refresh_at).map_or_else(|| self.wait(consumer, refresh_at), Ok)
+    }
+
+    fn ready(&self, consumer: &mut Consumer, refresh_at: Duration) -> Option<Next> {
         if self.interrupt.is_set() {
-            return Ok(Next::Stop);
+            return Some(Next::Stop);
         }
         if self.clock.elapsed() >= refresh_at {
-            return Ok(Next::Time);
+            return Some(Next::Time);
         }
-        if let Some(pulled) = consumer.try_next() {
-            return Ok(Next::ConsumerEvent(pulled));
-        }
+        consumer.try_next().map(Next::ConsumerEvent)
+    }
+
+    /// Flushes stdout before blocking.
+    fn wait(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
         self.output.flush_all()?;
         let idle_at = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
         let Self { runtime, clock, interrupt, output, .. } = self;

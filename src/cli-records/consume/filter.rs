@@ -6,13 +6,13 @@ use klamm_record::RecordRef;
 use regex::bytes::Regex;
 
 /// A condition on a record. A record is printed only if it matches all filters.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Filter {
     Matches { is_negated: bool, what: Field, pattern: Regex },
     Timestamp(Range<i64>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Field {
     Key,
     Value,

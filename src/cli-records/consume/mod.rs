@@ -11,6 +11,7 @@ mod group;
 mod interrupt;
 mod joining;
 mod notices;
+mod pipeline;
 mod positions;
 mod print;
 mod range;
@@ -70,6 +71,7 @@ Examples:
   klamm consume orders -o '@2026-01-01T00:00:00Z:@2026-01-02T00:00:00Z'
   klamm consume orders -o @09:30:@10:00
   klamm consume orders --tail 20
+  klamm consume orders -e --json-values | jq .value.amount
   klamm consume orders -e --schemas http://localhost:8081 --where '.amount > 100' -f '%k %s{.amount}\\n'
   klamm consume orders -g billing --json | ./bill
   klamm consume '^orders-' -g audit -e -X group.protocol=consumer
@@ -133,6 +135,11 @@ pub struct Args {
     /// Print one JSON object per line; bytes that are not UTF-8 are base64-encoded
     #[arg(long, short_alias = 'J')]
     json: bool,
+
+    /// Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string.
+    /// 'klamm produce --json' reads it back
+    #[arg(long, conflicts_with_all = ["format", "delimiter", "key_delimiter"])]
+    json_values: bool,
 
     /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If
     /// repeated, all patterns must match
@@ -241,7 +248,9 @@ fn last(text: &str) -> Result<usize, String> {
 }
 
 fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
-    let record_format = if args.json || args.format.as_deref() == Some(JSON) {
+    let record_format = if args.json_values {
+        RecordFormat::JsonValues { is_for_terminal: false }
+    } else if args.json || args.format.as_deref() == Some(JSON) {
         RecordFormat::Json
     } else if let Some(format) = &args.format {
         if has_no_verb(format) {

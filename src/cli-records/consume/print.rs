@@ -30,9 +30,14 @@ const SLOW_WRITE_BYTES: usize = 16 << 10;
 /// Called between writes; returns true if printing should pause.
 pub(super) type Pause<'a> = &'a dyn Fn() -> bool;
 
+#[derive(Clone)]
 pub(crate) enum RecordFormat {
     Format(OutputFormat),
     Json,
+    /// `--json-values`.
+    JsonValues {
+        is_for_terminal: bool,
+    },
     /// JSON that also escapes the control characters that JSON permits.
     TerminalJson,
 }
@@ -43,6 +48,7 @@ impl RecordFormat {
         match self {
             Self::Format(format) => Self::Format(format.for_terminal()),
             Self::Json | Self::TerminalJson => Self::TerminalJson,
+            Self::JsonValues { .. } => Self::JsonValues { is_for_terminal: true },
         }
     }
 
@@ -72,6 +78,13 @@ impl RecordFormat {
                 let start = buffer.len();
                 json::write(&view, buffer);
                 escape_from(buffer, start, escape_json);
+            }
+            Self::JsonValues { is_for_terminal } => {
+                let start = buffer.len();
+                json::write_with_json_value(&view, buffer);
+                if *is_for_terminal {
+                    escape_from(buffer, start, escape_json);
+                }
             }
             Self::Format(format) => {
                 format.write(&view, i64::try_from(iteration).unwrap_or(i64::MAX), buffer)?;
@@ -103,7 +116,7 @@ pub(super) struct Printer {
     buffer: Vec<u8>,
 }
 
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub(super) struct Selection {
     pub(super) filters: Vec<Filter>,
     pub(super) conditions: Conditions,
@@ -116,7 +129,7 @@ impl Selection {
         self.filters.is_empty() && self.conditions.is_empty()
     }
 
-    fn has(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+    pub(super) fn has(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
         Ok(self.filters.iter().all(|filter| filter.holds(topic, record))
             && self.conditions.holds(topic, record)?)
     }
@@ -194,6 +207,12 @@ impl Printer {
 
     pub(super) fn is_done(&self) -> bool {
         self.printed >= self.count_max
+    }
+
+    /// Whether a record's output depends on nothing but the record, so that other threads can prepare it.
+    pub(super) fn is_stateless(&self) -> bool {
+        let counts = matches!(&self.record_format, RecordFormat::Format(format) if format.counts_records());
+        !counts && !self.is_unbuffered && self.decoder.is_none() && self.tally.is_none()
     }
 
     pub(super) fn print(&mut self, fetched: &Fetched, output: &mut Output) -> Result<(), PrintError> {

@@ -1,0 +1,352 @@
+//! Decompresses, filters and formats batches on all cores, and writes the result in order.
+//!
+//! The threads handle only records that need nothing else. At any error, and where `-c` ends the output, the rest of
+//! the data goes back to the [`Printer`], so that output and messages are exactly what it would have produced alone.
+
+use std::collections::VecDeque;
+use std::io::{self, Write as _};
+use std::num::NonZero;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::thread;
+
+use klamm_cli_base::output::Output;
+use klamm_client::{Fetched, ReadState};
+use klamm_record::{BatchError, batches};
+use parking_lot::Mutex;
+
+use super::print::{Printer, RecordFormat, Selection};
+
+/// More threads do not help, since one thread reads and one writes.
+const THREADS_MAX: usize = 8;
+/// Less data is printed sooner than it is passed to a thread and back.
+const FETCHED_BYTES_MIN: usize = 32 << 10;
+/// Fetched data is divided between threads at the first batch boundary after this.
+const JOB_BYTES: usize = 192 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
+/// These limits bound memory, whatever the compression ratio and however slowly stdout is read.
+const JOBS_PER_THREAD: usize = 3;
+const PENDING_BYTES_MAX: usize = 16 << 20;
+const CHUNKS_PER_JOB: usize = 6;
+const RECORD_BYTES_MAX: usize = 1 << 20;
+
+#[derive(Default)]
+pub(super) struct Pipeline {
+    /// Started with the first large fetch.
+    threads: Option<Threads>,
+    /// Jobs in the order of their output.
+    pending: VecDeque<(Fetched, Receiver<Chunk>)>,
+    pending_bytes: usize,
+    spare: SpareBuffers,
+}
+
+/// Reused, because the kernel would have to clear the pages of new ones.
+type SpareBuffers = Arc<Mutex<Vec<Vec<u8>>>>;
+
+/// They end when this is dropped.
+struct Threads {
+    jobs: Sender<(Fetched, SyncSender<Chunk>)>,
+    count: usize,
+}
+
+/// The output for the records up to `next_offset`.
+struct Chunk {
+    text: Vec<u8>,
+    printed: u64,
+    not_json: u64,
+    /// `None` if the job is complete.
+    next_offset: Option<i64>,
+}
+
+impl Pipeline {
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        let threads = self.threads.as_ref().map_or(0, |threads| threads.count);
+        self.pending.len() > threads * JOBS_PER_THREAD || self.pending_bytes > PENDING_BYTES_MAX
+    }
+
+    /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
+    pub(super) fn submit(&mut self, fetched: &Fetched, printer: &Printer) -> bool {
+        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !printer.is_stateless()) {
+            return false;
+        }
+        let threads = self.threads.get_or_insert_with(|| Threads::start(printer, &self.spare));
+        if threads.count == 0 {
+            return false;
+        }
+        for job in divide(fetched) {
+            let (sender, chunks) = sync_channel(CHUNKS_PER_JOB);
+            // If no thread takes the job, its channel closes and the printer gets all of it.
+            let _ = threads.jobs.send((job.clone(), sender));
+            self.pending_bytes += job.batches.len();
+            self.pending.push_back((job, chunks));
+        }
+        true
+    }
+
+    /// Writes the output of the oldest job. Returns the part that the printer has to print itself.
+    pub(super) fn write_oldest(
+        &mut self,
+        printer: &mut Printer,
+        output: &mut Output,
+    ) -> io::Result<Option<Fetched>> {
+        let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
+        self.pending_bytes -= rest.batches.len();
+        for Chunk { mut text, printed, not_json, next_offset } in chunks {
+            if printed >= printer.count_max - printer.printed {
+                break;
+            }
+            output.write_all(&text)?;
+            printer.printed += printed;
+            printer.selection.conditions.not_json += not_json;
+            text.clear();
+            self.spare.lock().push(text);
+            let Some(next_offset) = next_offset else { return Ok(None) };
+            rest.from = next_offset;
+        }
+        Ok(Some(rest))
+    }
+}
+
+fn divide(fetched: &Fetched) -> Vec<Fetched> {
+    // Whether a batch was aborted depends on the markers before it.
+    if !fetched.aborted.is_empty() {
+        return vec![fetched.clone()];
+    }
+    let (mut jobs, mut rest, mut size) = (Vec::new(), fetched.batches.clone(), 0);
+    for batch in batches(&fetched.batches).map_while(Result::ok) {
+        size += batch.bytes.len();
+        if size >= JOB_BYTES && size < rest.len() {
+            jobs.push(Fetched { batches: rest.split_to(std::mem::take(&mut size)), ..fetched.clone() });
+        }
+    }
+    jobs.push(Fetched { batches: rest, ..fetched.clone() });
+    jobs
+}
+
+impl Threads {
+    fn start(printer: &Printer, spare: &SpareBuffers) -> Self {
+        let (jobs, queue) = channel();
+        let queue = Arc::new(Mutex::new(queue));
+        let spawn = |_: &usize| {
+            let (queue, mut worker) = (Arc::clone(&queue), Worker::new(printer, spare));
+            let take = move || queue.lock().recv().ok();
+            let run = move || std::iter::from_fn(take).for_each(|(job, chunks)| worker.run(&job, &chunks));
+            thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
+        };
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        let wanted = if cores > 1 { cores.min(THREADS_MAX) } else { 0 };
+        Self { jobs, count: (0..wanted).filter(spawn).count() }
+    }
+}
+
+struct Worker {
+    record_format: RecordFormat,
+    /// Set if the format is only the value and this delimiter.
+    delimiter: Option<Vec<u8>>,
+    selection: Selection,
+    reading: ReadState,
+    spare: SpareBuffers,
+}
+
+/// The rest of a job is left to the printer.
+struct Stopped;
+
+impl From<(i64, BatchError)> for Stopped {
+    fn from(_: (i64, BatchError)) -> Self {
+        Self
+    }
+}
+
+impl Worker {
+    fn new(printer: &Printer, spare: &SpareBuffers) -> Self {
+        let mut selection = printer.selection.clone();
+        selection.conditions.not_json = 0;
+        let mut reading = ReadState::default();
+        reading.shows_control = printer.reading.shows_control;
+        let delimiter = match &printer.record_format {
+            RecordFormat::Format(format) => format.value_only().map(<[u8]>::to_vec),
+            _ => None,
+        };
+        Self {
+            record_format: printer.record_format.clone(),
+            delimiter,
+            selection,
+            reading,
+            spare: Arc::clone(spare),
+        }
+    }
+
+    fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
+        let Self { record_format, delimiter, selection, reading, spare } = self;
+        let empty = |next_offset| {
+            let text = spare.lock().pop().unwrap_or_default();
+            Chunk { text, printed: 0, not_json: 0, next_offset }
+        };
+        let mut chunk = empty(Some(job.from));
+        let read = job.read(reading, |batch, record| {
+            if record.body_size > RECORD_BYTES_MAX {
+                return Err(Stopped);
+            }
+            if selection.has(&job.topic, record).map_err(|_| Stopped)? {
+                let start = chunk.text.len();
+                if let Some(delimiter) = delimiter {
+                    chunk.text.extend_from_slice(record.value.unwrap_or_default());
+                    chunk.text.extend_from_slice(delimiter);
+                } else if record_format.write((job, batch, record), 0, &mut chunk.text).is_err() {
+                    chunk.text.truncate(start);
+                    return Err(Stopped);
+                }
+                chunk.printed += 1;
+            }
+            chunk.not_json += std::mem::take(&mut selection.conditions.not_json);
+            chunk.next_offset = Some(record.offset.0 + 1);
+            if chunk.text.len() >= CHUNK_BYTES {
+                let next = empty(chunk.next_offset);
+                chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;
+            }
+            Ok(ControlFlow::Continue(()))
+        });
+        chunk.next_offset = chunk.next_offset.filter(|_| read.is_err());
+        // The receiver is gone if the output has ended.
+        let _ = chunks.send(chunk);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_cli_base::conditions::Conditions;
+    use klamm_cli_base::format::output::OutputFormat;
+    use klamm_record::{BatchBuilder, Codec, Compression};
+    use klamm_types::{LeaderEpoch, Offset};
+    use proptest::prelude::*;
+    use proptest::sample::select;
+    use proptest::test_runner::RngSeed;
+
+    use super::super::filter::Filter;
+    use super::*;
+
+    /// What sets a batch apart from ordinary JSON lines.
+    #[derive(Debug, Clone, Copy)]
+    enum Oddity {
+        None,
+        NotJson,
+        TooDeep,
+        NotUtf8,
+        Large,
+        Corrupt,
+    }
+
+    fn batch(offset: i64, (count, oddity, is_compressed): (i64, Oddity, bool)) -> Vec<u8> {
+        let compression = if is_compressed { Compression::from(Codec::Zstd) } else { Compression::NONE };
+        let mut builder = BatchBuilder::new(compression).at(Offset(offset), LeaderEpoch(0));
+        for id in offset..offset + count {
+            let value = match oddity {
+                _ if id != offset + count / 2 => format!(
+                    r#"{{"id":{id},"ms":{},"text":"{}"}}"#,
+                    id * 7 % 10,
+                    "x".repeat(id as usize % 900)
+                )
+                .into(),
+                Oddity::NotJson => b"{\"id\":".to_vec(),
+                Oddity::TooDeep => vec![b'['; 6_000],
+                Oddity::NotUtf8 => b"{\"ms\":9,\"text\":\"x\xff\"}".to_vec(),
+                Oddity::Large => vec![b'x'; RECORD_BYTES_MAX + 1],
+                Oddity::None | Oddity::Corrupt => b"{}".to_vec(),
+            };
+            builder.append(id, None, Some(&value), []);
+        }
+        let mut bytes = builder.build().unwrap().to_vec();
+        if matches!(oddity, Oddity::Corrupt) {
+            *bytes.last_mut().unwrap() ^= 0x7f;
+        }
+        bytes
+    }
+
+    fn fetches() -> impl Strategy<Value = Vec<Fetched>> {
+        let oddities = [Oddity::NotJson, Oddity::TooDeep, Oddity::NotUtf8, Oddity::Large];
+        let oddity =
+            prop_oneof![12 => Just(Oddity::None), 6 => select(oddities.to_vec()), 1 => Just(Oddity::Corrupt)];
+        let shapes = prop::collection::vec((1..900i64, oddity, any::<bool>()), 1..4);
+        prop::collection::vec((shapes, 0..3i64), 1..5).prop_map(|fetches| {
+            let mut offset = 0;
+            let fetched = |(shapes, margin): (Vec<(i64, Oddity, bool)>, i64)| {
+                let (from, mut bytes) = (offset + margin, Vec::new());
+                for shape in shapes {
+                    bytes.extend(batch(offset, shape));
+                    offset += shape.0;
+                }
+                Fetched {
+                    topic: "t".into(),
+                    partition: 0,
+                    from,
+                    end: offset - margin,
+                    batches: bytes.into(),
+                    log_start: 0,
+                    last_stable: offset,
+                    high_watermark: offset,
+                    aborted: Vec::new(),
+                }
+            };
+            fetches.into_iter().map(fetched).collect()
+        })
+    }
+
+    fn printer((format, selects, count_max): (&str, bool, u64)) -> Printer {
+        let record_format = match format {
+            "json" => RecordFormat::Json,
+            format => RecordFormat::Format(OutputFormat::compile(format, false).unwrap()),
+        };
+        let mut selection = Selection::default();
+        if selects {
+            selection.filters.push(Filter::parse("!3,").unwrap());
+            selection.conditions = Conditions::compile(&[".ms > 2".to_owned()]).unwrap();
+        }
+        Printer::new(record_format, selection, count_max)
+    }
+
+    /// The output, the first error and the printer's counts.
+    fn print(
+        fetches: &[Fetched],
+        mut printer: Printer,
+        uses_pipeline: bool,
+    ) -> (Vec<u8>, Option<String>, u64, u64, bool) {
+        let (mut pipeline, mut output) = (Pipeline::default(), Output::in_memory());
+        let mut fetches = fetches.iter();
+        let mut error = None;
+        while error.is_none() && !printer.is_done() {
+            let rest = match (!pipeline.is_full()).then(|| fetches.next()).flatten() {
+                Some(fetched) => {
+                    (!uses_pipeline || !pipeline.submit(fetched, &printer)).then(|| fetched.clone())
+                }
+                None if pipeline.is_empty() => break,
+                None => pipeline.write_oldest(&mut printer, &mut output).unwrap(),
+            };
+            error = rest
+                .and_then(|rest| printer.print(&rest, &mut output).err())
+                .map(|error| format!("{error:?}"));
+        }
+        let Selection { conditions, has_skipped, .. } = printer.selection;
+        (output.bytes().to_vec(), error, printer.printed, conditions.not_json, has_skipped)
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(48) })]
+
+        #[test]
+        fn output_and_errors_are_those_of_the_printer_alone(
+            fetches in fetches(),
+            format in select(&["%s\\n", "json", "%o %s{.id}\\n", "%o %s{json}\\n", "%i\\n"][..]),
+            selects: bool,
+            count_max in prop_oneof![Just(u64::MAX), 1..3_000u64],
+        ) {
+            let [alone, with_pipeline] =
+                [false, true].map(|uses_pipeline| print(&fetches, printer((format, selects, count_max)), uses_pipeline));
+            prop_assert!(alone == with_pipeline);
+        }
+    }
+}
