@@ -12,7 +12,7 @@ use super::password::Password;
 pub enum Source {
     /// PEM text in the configuration itself.
     Text(Password),
-    /// A file: PEM, or PKCS12.
+    /// A file in any supported format.
     File(PathBuf),
 }
 
@@ -131,7 +131,7 @@ impl TlsSettings {
             Some(text) if text.trim().is_empty() => ServerVerification::Authority,
             Some(text) if text.trim().eq_ignore_ascii_case("https") => ServerVerification::Name,
             Some(_) => {
-                let why = "expected https, or an empty value to disable host name verification";
+                let why = "expected https";
                 return Err(invalid_setting("ssl.endpoint.identification.algorithm", why));
             }
         };
@@ -165,12 +165,13 @@ fn invalid_setting(key: &'static str, why: &str) -> InvalidTlsSetting {
 }
 
 fn check_store_type(key: &'static str, given: Option<String>) -> Result<(), InvalidTlsSetting> {
-    let is_known =
-        |given: String| ["JKS", "PEM", "PKCS12"].iter().any(|name| name.eq_ignore_ascii_case(given.trim()));
+    let is_known = |given: String| {
+        ["JCEKS", "JKS", "PEM", "PKCS12"].iter().any(|name| name.eq_ignore_ascii_case(given.trim()))
+    };
     if given.is_none_or(is_known) {
         Ok(())
     } else {
-        Err(invalid_setting(key, "klamm supports only PEM and PKCS12"))
+        Err(invalid_setting(key, "klamm supports only JKS, JCEKS, PEM and PKCS12"))
     }
 }
 
@@ -274,8 +275,7 @@ impl ListenerTls {
         if tls.settings.key_store.is_none() {
             let prefix = format!("listener.name.{}", listener.name.to_ascii_lowercase());
             return Err(ConfigError::Conflict(format!(
-                "listener {} uses TLS but has no certificate: set ssl.keystore.location (or {prefix}.ssl.keystore.location) \
-                and ssl.keystore.type=PEM",
+                "listener {} uses TLS but has no certificate: set ssl.keystore.location or {prefix}.ssl.keystore.location",
                 listener.name
             )));
         }

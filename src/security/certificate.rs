@@ -9,7 +9,7 @@ use thiserror::Error;
 use x509_parser::asn1_rs::{Any, Tag, ToDer as _};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
-use x509_parser::prelude::{FromDer as _, X509Version};
+use x509_parser::prelude::FromDer as _;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Name;
 
@@ -47,8 +47,6 @@ pub struct CertificateInfo {
     pub names_hosts: bool,
     /// Not before and not after, in seconds since the Unix epoch.
     pub valid: (i64, i64),
-    /// X.509 version 3, which current TLS libraries require.
-    pub is_current_version: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -76,7 +74,6 @@ impl CertificateInfo {
                 .flatten()
                 .any(|name| matches!(name, GeneralName::DNSName(_))),
             valid: (seconds(&validity.not_before), seconds(&validity.not_after)),
-            is_current_version: certificate.version() == X509Version::V3,
         })
     }
 }

@@ -10,11 +10,9 @@ use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
 
 use super::handshake_error::explain_to_client;
-use super::server::key_error;
-use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
-use super::{ReadFile, TlsError, provider, versions};
+use super::{CLIENT_GROUPS, ReadFile, TlsError, provider, signing, stores, versions};
 
 /// Verifies the server, and presents a client certificate if it has one and the server requests it.
 #[derive(Debug)]
@@ -55,8 +53,8 @@ impl TlsClient {
         stream.handshake().await.map_err(|failure| match failure {
             Failure::Io(error) => error,
             Failure::Closed { .. } | Failure::NotTls(_) => refused(
-                "it closed the connection during the TLS handshake; its listener may use security.protocol=PLAINTEXT or \
-                SASL_PLAINTEXT"
+                "it closed the connection during the TLS handshake; this may be the port of a PLAINTEXT or SASL_PLAINTEXT \
+                listener, and not of one with TLS"
                     .to_owned(),
             ),
             Failure::Tls(error) => refused(explain_to_client(&error)),
@@ -67,6 +65,12 @@ impl TlsClient {
 
 fn refused(why: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why)
+}
+
+/// Rewords a failed handshake of a blocking stream.
+fn explained(error: io::Error) -> io::Error {
+    let why = error.get_ref().and_then(|inner| inner.downcast_ref()).map(explain_to_client);
+    why.map_or(error, refused)
 }
 
 #[derive(Debug)]
@@ -86,22 +90,22 @@ impl<S: Read + Write> BlockingTlsStream<S> {
 
 impl<S: Read + Write> Read for BlockingTlsStream<S> {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        self.0.read(into)
+        self.0.read(into).map_err(explained)
     }
 }
 
 impl<S: Read + Write> Write for BlockingTlsStream<S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes)
+        self.0.write(bytes).map_err(explained)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
+        self.0.flush().map_err(explained)
     }
 }
 
 fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientConfig>, TlsError> {
-    let provider = provider(settings)?;
+    let provider = provider(settings, CLIENT_GROUPS)?;
     let authorities = match &settings.trust_store {
         Some(store) => stores::authorities(store, read)?,
         None if settings.server_check == ServerVerification::Nothing => Vec::new(),
@@ -109,14 +113,13 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
     };
     let trust = Trust::new(authorities, &provider);
     let verifier = ServerTrust { trust, check: settings.server_check };
-    let builder = ClientConfig::builder_with_provider(provider)
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
     let Some(store) = &settings.key_store else { return Ok(Arc::new(builder.with_no_client_auth())) };
-    let Identity { certificates, key, key_place, place } = stores::identity(store, read)?;
-    let made = builder.with_client_auth_cert(certificates, key);
-    made.map(Arc::new).map_err(|error| key_error(error, key_place, place))
+    let certified = signing::certified(stores::identity(store, read)?, &provider)?;
+    Ok(Arc::new(builder.with_client_cert_resolver(certified)))
 }
 
 /// The authorities in the system's truststore.

@@ -5,6 +5,8 @@ use std::io;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+use super::refusal::SUPPORTED_KEYS;
+
 /// A failed handshake, as the server sees it.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -35,10 +37,20 @@ impl HandshakeError {
     }
 }
 
+fn cause(error: &CertificateError) -> String {
+    match error {
+        CertificateError::Other(other) => other.to_string(),
+        error => error.to_string(),
+    }
+}
+
 fn explain_to_server(error: &Error) -> String {
     match error {
         Error::NoCertificatesPresented => {
-            "the client presented no certificate, but ssl.client.auth=required".to_owned()
+            format!(
+                "the client presented no certificate, but ssl.client.auth=required. It needs one from an authority in \
+                ssl.truststore.location, with a key of {SUPPORTED_KEYS}"
+            )
         }
         Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
             "no authority in ssl.truststore.location has signed the client's certificate".to_owned()
@@ -48,7 +60,7 @@ fn explain_to_server(error: &Error) -> String {
             the client does not have its private key"
                 .to_owned()
         }
-        Error::InvalidCertificate(why) => format!("the client's certificate is rejected: {why}"),
+        Error::InvalidCertificate(why) => format!("the client's certificate is rejected: {}", cause(why)),
         Error::AlertReceived(
             alert @ (AlertDescription::UnknownCA
             | AlertDescription::BadCertificate
@@ -84,20 +96,22 @@ pub(super) fn explain_to_client(error: &Error) -> String {
         ) => {
             format!(
                 "{why}. Connect by a name that the certificate has, or reissue it for this one ('klamm serve --tls' does \
-                for --advertise HOST:PORT). ssl.endpoint.identification.algorithm= (empty) disables host name verification: anyone with \
-                a certificate of the same authority could then impersonate the broker"
+                for --advertise HOST:PORT)"
             )
         }
-        Error::InvalidCertificate(why) => format!("its certificate is rejected: {why}"),
-        Error::General(why) => why.clone(),
+        Error::InvalidCertificate(why) => format!("its certificate is rejected: {}", cause(why)),
+        Error::AlertReceived(AlertDescription::HandshakeFailure) => format!(
+            "it ended the TLS handshake; it may require a client certificate (set ssl.keystore.location), or its own key \
+            is not one of {SUPPORTED_KEYS}"
+        ),
         Error::AlertReceived(
-            AlertDescription::CertificateRequired | AlertDescription::HandshakeFailure | AlertDescription::BadCertificate,
+            AlertDescription::CertificateRequired | AlertDescription::BadCertificate,
         ) => "it ended the TLS handshake; it may require a client certificate: set ssl.keystore.location".to_owned(),
         Error::AlertReceived(AlertDescription::UnknownCA | AlertDescription::CertificateUnknown) => {
             "it does not accept the client certificate of ssl.keystore.location".to_owned()
         }
         Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
-            "it does not use TLS: set security.protocol to PLAINTEXT, or to SASL_PLAINTEXT if it requires SASL"
+            "it does not use TLS: this is the port of a PLAINTEXT or SASL_PLAINTEXT listener; connect to one with TLS"
                 .to_owned()
         }
         error => format!("the TLS handshake failed: {error}"),

@@ -5,9 +5,15 @@
 
 mod authority;
 mod client;
+mod curves;
+mod encrypted_key;
 mod handshake_error;
+mod jks;
+mod leaf;
 mod pem;
+mod refusal;
 mod server;
+mod signing;
 mod stores;
 mod stream;
 mod trust;
@@ -36,11 +42,6 @@ pub type ReadFile<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;
 pub enum TlsError {
     #[error("cannot read {file}: {error}")]
     Read { file: String, error: io::Error },
-    #[error(
-        "{file} is a keystore in Java's own format (JKS), which klamm does not read. Convert it to PKCS12: \
-        keytool -importkeystore -srckeystore {file} -destkeystore {file}.p12 -deststoretype PKCS12"
-    )]
-    Jks { file: String },
     #[error("{place} has no {what}")]
     Missing {
         /// The file, or the configuration key that holds the PEM text.
@@ -51,10 +52,13 @@ pub enum TlsError {
     Unusable { place: String, why: String },
     #[error("the private key in {key} does not belong to the certificate in {certificate}")]
     Mismatch { key: String, certificate: String },
-    #[error("the new certificate is for {new}, the old one for {old}; ssl.allow.dn.changes=true allows that")]
+    #[error(
+        "the new certificate is for {new}, the old one for {old}, and ssl.allow.dn.changes is false: issue it for the same subject, or restart the node"
+    )]
     OtherName { old: String, new: String },
     #[error(
-        "the new certificate does not cover {0}, which the old one covers; ssl.allow.san.changes=true allows that"
+        "the new certificate does not cover {0}, which the old one covers, and ssl.allow.san.changes is false: \
+        issue it for the same hosts, or restart the node"
     )]
     FewerHosts(String),
     #[error("ssl.cipher.suites={0} names no supported cipher suite; klamm supports {1}")]
@@ -67,18 +71,25 @@ pub enum TlsError {
     Settings(#[from] rustls::Error),
 }
 
-/// The key exchange groups. A rustls server prefers P-384 if the client supports it, which costs a millisecond per
+/// The key exchange groups of a server. A rustls server prefers P-384 if the client supports it, which costs a millisecond per
 /// connection and usually another round trip. No known client supports neither of these two.
-const KEY_EXCHANGES: &[&dyn SupportedKxGroup] = &[kx_group::X25519, kx_group::SECP256R1];
+const SERVER_GROUPS: &[&dyn SupportedKxGroup] = &[kx_group::X25519, kx_group::SECP256R1];
+/// In TLS 1.2, a server uses its certificate only if the client lists that curve here.
+const CLIENT_GROUPS: &[&dyn SupportedKxGroup] =
+    &[kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1, &curves::Secp521r1];
 
 /// The crypto provider, with the configured cipher suites in their order.
-fn provider(settings: &TlsSettings) -> Result<Arc<CryptoProvider>, TlsError> {
+fn provider(
+    settings: &TlsSettings,
+    groups: &[&'static dyn SupportedKxGroup],
+) -> Result<Arc<CryptoProvider>, TlsError> {
     #[expect(
         deprecated,
         reason = "aws-lc has post-quantum algorithms as well, and costs minutes of every build"
     )]
     let mut provider = rustls::crypto::ring::default_provider();
-    provider.kx_groups = KEY_EXCHANGES.to_vec();
+    provider.kx_groups = groups.to_vec();
+    provider.signature_verification_algorithms = curves::added_to(provider.signature_verification_algorithms);
     let wanted = &settings.cipher_suites;
     if wanted.is_empty() {
         return Ok(Arc::new(provider));
@@ -128,7 +139,7 @@ mod tests {
     fn cipher_suites_go_by_the_names_of_java_and_openssl() {
         let suites = |names: &str| {
             let cipher_suites = names.split(',').map(str::to_owned).collect();
-            let provider = provider(&TlsSettings { cipher_suites, ..TlsSettings::default() })?;
+            let provider = provider(&TlsSettings { cipher_suites, ..TlsSettings::default() }, SERVER_GROUPS)?;
             let names = provider.cipher_suites.iter().filter_map(|suite| suite.suite().as_str());
             Ok::<_, TlsError>(names.collect::<Vec<_>>().join(","))
         };

@@ -7,15 +7,14 @@ use klamm_config::{ClientAuth, ListenerTls};
 use klamm_security::Principal;
 use klamm_security::certificate::CertificateInfo;
 use klamm_security::mapping::MappingRules;
-use rustls::{InconsistentKeys, ServerConfig, ServerConnection};
+use rustls::{ServerConfig, ServerConnection};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::handshake_error::HandshakeError;
-use super::stores::{self, Identity};
 use super::stream::{Failure, TlsStream};
-use super::trust::{ClientTrust, Trust, holder};
-use super::{ReadFile, TlsError, provider, versions};
+use super::trust::{ClientTrust, Trust};
+use super::{ReadFile, SERVER_GROUPS, TlsError, provider, signing, stores, versions};
 
 /// Performs the server side of handshakes, and requests client certificates if the listener is configured to.
 #[derive(Debug)]
@@ -121,7 +120,7 @@ fn is_http(first: [u8; 4]) -> bool {
 
 fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError> {
     let settings = &tls.settings;
-    let provider = provider(settings)?;
+    let provider = provider(settings, SERVER_GROUPS)?;
     let missing = || TlsError::Missing { place: "ssl.keystore.location".to_owned(), what: "value" };
     let identity = stores::identity(settings.key_store.as_ref().ok_or_else(missing)?, read)?;
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
@@ -135,25 +134,10 @@ fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError
         (ClientAuth::None, _) | (_, None) => builder.with_no_client_auth(),
         (auth, Some(authorities)) => {
             let trust = Trust::new(authorities?, &provider);
-            builder.with_client_cert_verifier(ClientTrust::new(trust, auth, &provider)?)
+            builder.with_client_cert_verifier(Arc::new(ClientTrust::new(trust, auth)))
         }
     };
-    let Identity { certificates, key, key_place, place } = identity;
-    let first = certificates
-        .first()
-        .ok_or_else(|| TlsError::Missing { place: place.clone(), what: "certificate" })?;
-    let holder = holder(first).map_err(|error| key_error(error, place.clone(), place.clone()))?;
-    let made = builder.with_single_cert(certificates, key);
-    let config = made.map_err(|error| key_error(error, key_place, place))?;
+    let holder = identity.holder()?;
+    let config = builder.with_cert_resolver(signing::certified(identity, &provider)?);
     Ok(Current { config: Arc::new(config), holder, inlined })
-}
-
-pub(super) fn key_error(error: rustls::Error, key: String, certificate: String) -> TlsError {
-    match error {
-        rustls::Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
-            TlsError::Mismatch { key, certificate }
-        }
-        rustls::Error::General(why) => TlsError::Unusable { place: key, why },
-        error => TlsError::Unusable { place: certificate, why: error.to_string() },
-    }
 }

@@ -1,16 +1,16 @@
-//! Keystores and truststores in PEM or PKCS12. The format is detected from the content.
+//! Keystores and truststores in PEM, PKCS12, JKS or JCEKS. The format is detected from the content.
 
 use klamm_config::{KeyStore, Password, Source, TrustStore};
 use klamm_security::certificate::CertificateInfo;
-use p12_keystore::{KeyStore as Pkcs12, Pkcs12Archive, Pkcs12ImportPolicy};
-use pkcs8::EncryptedPrivateKeyInfoRef;
+use p12_keystore::error::Error as Pkcs12Error;
+use p12_keystore::{CertificateBag, KeyStore as Pkcs12, Pkcs12Archive, Pkcs12ImportPolicy};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 
+use super::encrypted_key::{self, DecryptError};
+use super::jks::{self, JksError};
 use super::pem::{self, Section};
+use super::refusal::NEW_KEY;
 use super::{ReadFile, TlsError};
-
-/// How a keystore of Java's own format begins.
-const JKS: &[u8] = b"\xfe\xed\xfe\xed";
 
 /// A private key with its certificate chain, leaf first.
 pub(super) struct Identity {
@@ -22,7 +22,15 @@ pub(super) struct Identity {
     pub place: String,
 }
 
+impl Identity {
+    pub(super) fn holder(&self) -> Result<CertificateInfo, TlsError> {
+        let first = self.certificates.first().and_then(|der| CertificateInfo::of(der).ok());
+        first.ok_or_else(|| damaged_certificate(&self.place))
+    }
+}
+
 enum Content {
+    Jks(Vec<u8>),
     Pem(Vec<Section>),
     Pkcs12(Vec<u8>),
 }
@@ -30,7 +38,8 @@ enum Content {
 pub(super) fn identity(store: &KeyStore, read: &ReadFile<'_>) -> Result<Identity, TlsError> {
     let (place, content) = open(&store.certificates, "ssl.keystore.certificate.chain", read)?;
     let sections = match content {
-        Content::Pkcs12(bytes) => return unpack(&bytes, place, store),
+        Content::Pkcs12(bytes) => return pkcs12_identity(&bytes, place, store),
+        Content::Jks(bytes) => return jks_identity(&bytes, place, store),
         Content::Pem(sections) => sections,
     };
     let certificates = certificates(&sections, &place)?;
@@ -52,17 +61,18 @@ pub(super) fn authorities(
     read: &ReadFile<'_>,
 ) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let (place, content) = open(&store.certificates, "ssl.truststore.certificates", read)?;
-    let bytes = match content {
+    let password = store.password.as_ref().map(Password::reveal);
+    let trusted = match content {
         Content::Pem(sections) => return certificates(&sections, &place),
-        Content::Pkcs12(bytes) => bytes,
+        Content::Pkcs12(bytes) => pkcs12_authorities(&bytes, password.unwrap_or_default())
+            .map_err(|error| pkcs12_error(&place, "ssl.truststore.password", &error))?,
+        // As in Java, a key entry contributes its own certificate, but not the rest of its chain.
+        Content::Jks(bytes) => jks::read(&bytes, password)
+            .map_err(|error| jks_error(&place, "ssl.truststore.password", &error))?
+            .iter()
+            .filter_map(|entry| Some(entry.certificates.first()?.to_vec().into()))
+            .collect(),
     };
-    let password = store.password.as_ref().map_or("", Password::reveal);
-    let archive = Pkcs12Archive::from_pkcs12(&bytes, password)
-        .map_err(|error| locked(&place, "ssl.truststore.password", error))?;
-    // Java marks trusted certificates. OpenSSL does not, but a file without keys can have no other purpose.
-    let is_trusted = |trusted: bool| trusted || archive.keys.is_empty();
-    let trusted = archive.certs.iter().filter(|bag| is_trusted(bag.trusted));
-    let trusted: Vec<_> = trusted.map(|bag| CertificateDer::from(bag.cert.as_der().to_vec())).collect();
     if trusted.is_empty() {
         return Err(TlsError::Missing { place, what: "trusted certificate" });
     }
@@ -96,8 +106,14 @@ fn open(source: &Source, key: &str, read: &ReadFile<'_>) -> Result<(String, Cont
     };
     let file = path.display().to_string();
     let bytes = read(path).map_err(|error| TlsError::Read { file: file.clone(), error })?;
-    if bytes.starts_with(JKS) {
-        return Err(TlsError::Jks { file });
+    if jks::is_keystore(&bytes) {
+        return Ok((file, Content::Jks(bytes)));
+    }
+    if CertificateInfo::of(&bytes).is_ok() {
+        let why = format!(
+            "it is a certificate in DER; convert it: openssl x509 -inform DER -in {file} -out NEW.pem"
+        );
+        return Err(unusable(&file, why));
     }
     // DER, as all of PKCS12, begins with a sequence; text does not.
     if bytes.first() == Some(&0x30) {
@@ -111,11 +127,8 @@ fn certificates(sections: &[Section], place: &str) -> Result<Vec<CertificateDer<
     let ours = |section: &&Section| matches!(section.label.as_str(), "CERTIFICATE" | "TRUSTED CERTIFICATE");
     let mut certificates = Vec::new();
     for section in sections.iter().filter(ours) {
-        let unusable = || TlsError::Unusable {
-            place: place.to_owned(),
-            why: "a certificate in it is damaged".to_owned(),
-        };
-        let der = section.der.as_ref().filter(|der| CertificateInfo::of(der).is_ok()).ok_or_else(unusable)?;
+        let der = section.der.as_ref().filter(|der| CertificateInfo::of(der).is_ok());
+        let der = der.ok_or_else(|| damaged_certificate(place))?;
         certificates.push(CertificateDer::from(der.clone()));
     }
     if certificates.is_empty() {
@@ -129,36 +142,40 @@ fn private_key(
     place: &str,
     store: &KeyStore,
 ) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let unusable = |why: &str| TlsError::Unusable { place: place.to_owned(), why: why.to_owned() };
     let found = sections.iter().find(|section| section.label.ends_with("PRIVATE KEY"));
     let section =
         found.ok_or_else(|| TlsError::Missing { place: place.to_owned(), what: "private key in PEM" })?;
-    let der = section.der.clone().ok_or_else(|| {
-        unusable(
-            "its private key is damaged, or encrypted in a format that klamm does not read; 'openssl pkcs8 -topk8 \
-            -in OLD -out NEW' converts it",
-        )
-    })?;
+    let der = section.der.as_deref().ok_or_else(|| unusable(place, "its private key is damaged"))?;
+    let der = match &section.encryption {
+        Some(header) => decrypt(place, store, |password| encrypted_key::traditional(header, der, password))?,
+        None if section.label == "ENCRYPTED PRIVATE KEY" => {
+            decrypt(place, store, |password| encrypted_key::pkcs8(der, password))?
+        }
+        None => der.to_vec(),
+    };
     match section.label.as_str() {
-        "PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs8(der.into())),
+        "PRIVATE KEY" | "ENCRYPTED PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs8(der.into())),
         "RSA PRIVATE KEY" => Ok(PrivateKeyDer::Pkcs1(der.into())),
         "EC PRIVATE KEY" => Ok(PrivateKeyDer::Sec1(der.into())),
-        "ENCRYPTED PRIVATE KEY" => {
-            let password = store.key_password.as_ref().or(store.password.as_ref());
-            let password = password.ok_or_else(|| unusable("its private key needs ssl.key.password"))?;
-            let opened = EncryptedPrivateKeyInfoRef::try_from(&*der)
-                .and_then(|encrypted| encrypted.decrypt(password.reveal().as_bytes()));
-            let opened = opened.map_err(|_| unusable("ssl.key.password does not decrypt its private key"))?;
-            Ok(PrivateKeyDer::Pkcs8(opened.as_bytes().to_vec().into()))
-        }
-        other => Err(unusable(&format!("klamm does not read a key of type {other}"))),
+        other => Err(unusable(place, format!("klamm does not read a key of type {other}; {NEW_KEY}"))),
     }
 }
 
-fn unpack(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, TlsError> {
+/// As in Kafka, the keystore's password also serves for a key that has none of its own.
+fn decrypt(
+    place: &str,
+    store: &KeyStore,
+    with: impl Fn(&str) -> Result<Vec<u8>, DecryptError>,
+) -> Result<Vec<u8>, TlsError> {
+    let password = store.key_password.as_ref().or(store.password.as_ref());
+    let password = password.ok_or_else(|| unusable(place, "its private key needs ssl.key.password"))?;
+    with(password.reveal()).map_err(|error| unusable(place, error.to_string()))
+}
+
+fn pkcs12_identity(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, TlsError> {
     let password = store.password.as_ref().or(store.key_password.as_ref()).map_or("", Password::reveal);
     let opened = Pkcs12::from_pkcs12(bytes, password, Pkcs12ImportPolicy::Strict)
-        .map_err(|error| locked(&place, "ssl.keystore.password", error))?;
+        .map_err(|error| pkcs12_error(&place, "ssl.keystore.password", &error))?;
     let Some((_, chain)) = opened.private_key_chain() else {
         return Err(TlsError::Missing { place, what: "private key with a certificate" });
     };
@@ -167,9 +184,64 @@ fn unpack(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, Tls
     Ok(Identity { certificates, key: key.into(), key_place: place.clone(), place })
 }
 
-fn locked(place: &str, key: &str, error: impl std::fmt::Display) -> TlsError {
-    let why = format!("it cannot be opened as PKCS12 with {key}: {error}");
-    TlsError::Unusable { place: place.to_owned(), why }
+/// Java trusts the certificates that it has marked, and those of key entries. OpenSSL marks none, but a file without keys
+/// can have no other purpose.
+fn pkcs12_authorities(bytes: &[u8], password: &str) -> Result<Vec<CertificateDer<'static>>, Pkcs12Error> {
+    let archive = Pkcs12Archive::from_pkcs12(bytes, password)?;
+    let has_key = |bag: &CertificateBag| {
+        let mut ids = archive.keys.iter().filter_map(|key| key.local_key_id.as_ref());
+        ids.any(|id| bag.local_key_id.as_deref() == Some(id.as_ref()))
+    };
+    let trusted = archive.certs.iter().filter(|bag| bag.trusted || archive.keys.is_empty() || has_key(bag));
+    Ok(trusted.map(|bag| bag.cert.as_der().to_vec().into()).collect())
+}
+
+fn pkcs12_error(place: &str, password_key: &str, error: &Pkcs12Error) -> TlsError {
+    let convert =
+        format!("convert it: openssl pkcs12 -legacy -in {place} -out NEW.pem (add -nokeys for a truststore)");
+    let why = match error {
+        Pkcs12Error::MacError(_) | Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => {
+            format!("it cannot be opened as PKCS12 with {password_key}: the password is wrong or missing")
+        }
+        Pkcs12Error::UnsupportedEncryptionScheme | Pkcs12Error::UnsupportedMacAlgorithm => {
+            format!("it is protected by an algorithm that klamm does not support; {convert}")
+        }
+        error => format!("it is not PKCS12 that klamm can read ({error}); if it is not damaged, {convert}"),
+    };
+    unusable(place, why)
+}
+
+/// Of several keys, that with the first alias is used, as in a PKCS12 keystore.
+fn jks_identity(bytes: &[u8], place: String, store: &KeyStore) -> Result<Identity, TlsError> {
+    let entries = jks::read(bytes, store.password.as_ref().map(Password::reveal))
+        .map_err(|error| jks_error(&place, "ssl.keystore.password", &error))?;
+    let keys = entries.iter().filter_map(|entry| Some((entry, entry.encrypted_key?)));
+    let Some((entry, key)) = keys.min_by_key(|(entry, _)| entry.alias) else {
+        return Err(TlsError::Missing { place, what: "private key with a certificate" });
+    };
+    let key = decrypt(&place, store, |password| encrypted_key::pkcs8(key, password))?;
+    let certificates = entry.certificates.iter().map(|der| der.to_vec().into()).collect();
+    Ok(Identity { certificates, key: PrivateKeyDer::Pkcs8(key.into()), key_place: place.clone(), place })
+}
+
+fn jks_error(place: &str, password_key: &str, error: &JksError) -> TlsError {
+    let why = match error {
+        JksError::Damaged => "the keystore is damaged".to_owned(),
+        JksError::Checksum => format!("{password_key} is wrong, or the keystore was altered"),
+        JksError::SecretKey => format!(
+            "it contains a secret key, which only Java can read; convert it: keytool -importkeystore -srckeystore \
+            {place} -srcstoretype JCEKS -destkeystore NEW.p12"
+        ),
+    };
+    unusable(place, why)
+}
+
+fn damaged_certificate(place: &str) -> TlsError {
+    unusable(place, "a certificate in it is damaged")
+}
+
+pub(super) fn unusable(place: &str, why: impl Into<String>) -> TlsError {
+    TlsError::Unusable { place: place.to_owned(), why: why.into() }
 }
 
 #[cfg(test)]
@@ -211,6 +283,8 @@ mod tests {
         }
         for (certificates, name) in [
             ("trusted.p12", "CN=localhost,OU=Brokers,O=klamm"),
+            ("keytool.p12", "CN=localhost,OU=Brokers,O=klamm"),
+            ("openssl.p12", "CN=localhost,O=klamm"),
             ("openssl-trusted.p12", "CN=localhost,O=klamm"),
             ("openssl.pem", "CN=localhost,O=klamm"),
         ] {
@@ -223,7 +297,7 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_said_with_the_remedy_and_without_a_password() {
         for (certificates, key, password, word) in [
-            ("keytool.jks", "keytool.jks", "sesame", "keytool -importkeystore -srckeystore keytool.jks"),
+            ("keytool.jks", "keytool.jks", "secret", "ssl.keystore.password is wrong"),
             ("keytool.p12", "keytool.p12", "secret", "ssl.keystore.password"),
             ("openssl.pem", "encrypted.pem", "secret", "ssl.key.password does not decrypt"),
             ("openssl.pem", "openssl.pem", "secret", "openssl.pem has no private key"),
@@ -233,8 +307,5 @@ mod tests {
             let said = identity(&key_store(certificates, key, password), &read).err().unwrap().to_string();
             assert!(said.contains(word) && !said.contains("secret"), "{certificates}: {said}");
         }
-        let store = TrustStore { certificates: file("keytool.p12"), password: Some(Password::new("sesame")) };
-        let said = authorities(&store, &read).unwrap_err().to_string();
-        assert!(said.contains("no trusted certificate"), "a keystore is no truststore: {said}");
     }
 }

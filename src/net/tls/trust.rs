@@ -2,66 +2,98 @@
 //! one without subject alternative names is matched by its common name.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use klamm_config::{ClientAuth, ServerVerification};
 use klamm_security::certificate::CertificateInfo;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::client::verify_server_name;
 use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
 };
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
+use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
-};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use webpki::KeyUsage;
 
-use super::TlsError;
+use super::leaf::{Leaf, parse};
+use super::refusal::{self, may_issue};
 
 #[derive(Debug)]
 pub(super) struct Trust {
-    authorities: Arc<RootCertStore>,
-    /// The same certificates as DER.
-    known: HashSet<Vec<u8>>,
+    /// Those certificates of the truststore that may sign others.
+    authorities: Vec<TrustAnchor<'static>>,
+    /// The others, which vouch only for their own subject and key.
+    peers: Vec<TrustAnchor<'static>>,
+    known: HashSet<CertificateDer<'static>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trust {
     pub(super) fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
-        let known = certificates.iter().map(|certificate| certificate.to_vec()).collect();
-        let mut authorities = RootCertStore::empty();
-        // The system's truststore may contain unusable certificates.
-        authorities.add_parsable_certificates(certificates);
+        let (mut authorities, mut peers) = (Vec::new(), Vec::new());
+        for der in &certificates {
+            // The system's truststore may contain unusable certificates.
+            let (Ok(anchor), Ok(parsed)) = (webpki::anchor_from_trusted_cert(der), parse(der)) else {
+                continue;
+            };
+            if may_issue(&parsed) { &mut authorities } else { &mut peers }.push(anchor.to_owned());
+        }
         let algorithms = provider.signature_verification_algorithms;
-        Self { authorities: Arc::new(authorities), known, algorithms }
+        Self { authorities, peers, known: certificates.into_iter().collect(), algorithms }
     }
 
-    /// Whether the certificate itself is in the truststore. It must still be within its validity period.
-    fn knows(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> Result<bool, Error> {
-        if !self.known.contains(certificate.as_ref()) {
-            return Ok(false);
+    fn verify(
+        &self,
+        leaf: &Leaf<'_>,
+        intermediates: &[CertificateDer<'_>],
+        usage: KeyUsage,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        if self.known.contains(&leaf.original().clone().into_owned()) {
+            return check_validity(&holder(leaf.original())?, now);
         }
-        let (from, until) = holder(certificate)?.valid;
-        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-        match now {
-            now if now < from => Err(CertificateError::NotValidYet.into()),
-            now if now > until => Err(CertificateError::Expired.into()),
-            _ => Ok(true),
+        leaf.check_key_usage()?;
+        let verify = |anchors| leaf.verify_chain(anchors, intermediates, usage, now, self.algorithms.all);
+        let Err(error) = verify(&self.authorities) else { return Ok(()) };
+        // A self-signed certificate that was renewed with its old key stays trusted.
+        let own = self.peers.iter().find(|peer| leaf.has_subject_and_key_of(peer));
+        if own.is_some_and(|own| verify(std::slice::from_ref(own)).is_ok()) {
+            return Ok(());
         }
+        Err(refusal::of_chain(&error, leaf.original(), intermediates, &self.known))
+    }
+
+    fn verify_tls12(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, Leaf::new(certificate, None)?.readable(), signed, &self.algorithms)
+    }
+
+    fn verify_tls13(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, Leaf::new(certificate, None)?.readable(), signed, &self.algorithms)
     }
 }
 
-/// Parses a certificate. Versions before 3, which older `openssl x509 -req` creates by default, are rejected.
-pub(super) fn holder(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, Error> {
-    let holder = CertificateInfo::of(certificate).map_err(|_| CertificateError::BadEncoding)?;
-    if holder.is_current_version {
-        return Ok(holder);
+fn holder(certificate: &CertificateDer<'_>) -> Result<CertificateInfo, Error> {
+    CertificateInfo::of(certificate).map_err(|_| CertificateError::BadEncoding.into())
+}
+
+fn check_validity(holder: &CertificateInfo, now: UnixTime) -> Result<(), Error> {
+    let (from, until) = holder.valid;
+    match i64::try_from(now.as_secs()).unwrap_or(i64::MAX) {
+        now if now < from => Err(CertificateError::NotValidYet.into()),
+        now if now > until => Err(CertificateError::Expired.into()),
+        _ => Ok(()),
     }
-    let why = "the certificate is X.509 version 1, which is not supported; sign it again with \
-        extensions (openssl x509 -req -extfile FILE)";
-    Err(Error::General(why.to_owned()))
 }
 
 #[derive(Debug)]
@@ -82,14 +114,12 @@ impl ServerCertVerifier for ServerTrust {
         if self.check == ServerVerification::Nothing {
             return Ok(ServerCertVerified::assertion());
         }
-        let holder = holder(certificate)?;
-        let parsed = ParsedCertificate::try_from(certificate)?;
-        if !self.trust.knows(certificate, now)? {
-            let (authorities, algorithms) = (&self.trust.authorities, self.trust.algorithms.all);
-            verify_server_cert_signed_by_trust_anchor(&parsed, authorities, intermediates, now, algorithms)?;
-        }
-        if self.check == ServerVerification::Name && !is_common_name(&holder, name) {
-            verify_server_name(&parsed, name)?;
+        let checks_name = self.check == ServerVerification::Name;
+        let by_common_name = host_by_common_name(&holder(certificate)?, name).filter(|_| checks_name);
+        let leaf = Leaf::new(certificate, by_common_name)?;
+        self.trust.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
+        if checks_name {
+            verify_server_name(&ParsedCertificate::try_from(leaf.readable())?, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -100,7 +130,7 @@ impl ServerCertVerifier for ServerTrust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signed, &self.trust.algorithms)
+        self.trust.verify_tls12(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -109,7 +139,7 @@ impl ServerCertVerifier for ServerTrust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signed, &self.trust.algorithms)
+        self.trust.verify_tls13(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -117,49 +147,40 @@ impl ServerCertVerifier for ServerTrust {
     }
 }
 
-/// Whether the certificate names no hosts, and is for this one by its common name.
-fn is_common_name(holder: &CertificateInfo, name: &ServerName<'_>) -> bool {
-    if holder.names_hosts {
-        return false;
-    }
-    let (ServerName::DnsName(host), Some(common)) = (name, &holder.common_name) else { return false };
+/// The host, if the certificate names no hosts and is for this one by its common name.
+fn host_by_common_name<'a>(holder: &CertificateInfo, name: &'a ServerName<'_>) -> Option<&'a str> {
+    let (ServerName::DnsName(host), Some(common)) = (name, &holder.common_name) else { return None };
     let host = host.as_ref();
-    match common.strip_prefix("*.") {
+    let matches = match common.strip_prefix("*.") {
         Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
         None => common.eq_ignore_ascii_case(host),
-    }
+    };
+    (matches && !holder.names_hosts).then_some(host)
 }
 
 #[derive(Debug)]
 pub(super) struct ClientTrust {
     trust: Trust,
-    by_authority: Arc<dyn ClientCertVerifier>,
+    auth: ClientAuth,
+    /// A Java client presents a certificate only if one of these has issued it.
+    issuers: Vec<DistinguishedName>,
 }
 
 impl ClientTrust {
-    pub(super) fn new(
-        trust: Trust,
-        auth: ClientAuth,
-        provider: &Arc<CryptoProvider>,
-    ) -> Result<Arc<Self>, TlsError> {
-        let authorities = Arc::clone(&trust.authorities);
-        let builder = WebPkiClientVerifier::builder_with_provider(authorities, Arc::clone(provider));
-        let builder = if auth == ClientAuth::Required { builder } else { builder.allow_unauthenticated() };
-        let by_authority = builder.build().map_err(|error| TlsError::Unusable {
-            place: "the truststore".to_owned(),
-            why: error.to_string(),
-        })?;
-        Ok(Arc::new(Self { trust, by_authority }))
+    pub(super) fn new(trust: Trust, auth: ClientAuth) -> Self {
+        let anchors = trust.authorities.iter().chain(&trust.peers);
+        let issuers = anchors.map(|anchor| DistinguishedName::in_sequence(&anchor.subject)).collect();
+        Self { trust, auth, issuers }
     }
 }
 
 impl ClientCertVerifier for ClientTrust {
     fn client_auth_mandatory(&self) -> bool {
-        self.by_authority.client_auth_mandatory()
+        self.auth == ClientAuth::Required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.by_authority.root_hint_subjects()
+        &self.issuers
     }
 
     fn verify_client_cert(
@@ -169,10 +190,8 @@ impl ClientCertVerifier for ClientTrust {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         holder(certificate)?;
-        if self.trust.knows(certificate, now)? {
-            return Ok(ClientCertVerified::assertion());
-        }
-        self.by_authority.verify_client_cert(certificate, intermediates, now)
+        self.trust.verify(&Leaf::new(certificate, None)?, intermediates, KeyUsage::client_auth(), now)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -181,7 +200,7 @@ impl ClientCertVerifier for ClientTrust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.by_authority.verify_tls12_signature(message, certificate, signed)
+        self.trust.verify_tls12(message, certificate, signed)
     }
 
     fn verify_tls13_signature(
@@ -190,10 +209,10 @@ impl ClientCertVerifier for ClientTrust {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.by_authority.verify_tls13_signature(message, certificate, signed)
+        self.trust.verify_tls13(message, certificate, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.by_authority.supported_verify_schemes()
+        self.trust.algorithms.supported_schemes()
     }
 }
