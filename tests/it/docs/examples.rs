@@ -32,6 +32,7 @@ macro_rules! pages {
 pages! {
     readme: "README.md",
     broker: "docs/broker.md",
+    certificates: "docs/certificates.md",
     cluster: "docs/cluster.md",
     command_line: "docs/command-line.md",
     consumer_groups: "docs/consumer-groups.md",

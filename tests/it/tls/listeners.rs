@@ -246,7 +246,7 @@ async fn a_listener_whose_certificate_cannot_be_used_does_not_start() {
     let said = start(settings(&mixed, &[])).await;
     assert!(said.contains("listener SSL") && said.contains("does not belong"), "{said}");
     let testdata = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("testdata/tls");
-    for (file, word) in [("keytool.jks", "keytool -importkeystore"), ("version1.pem", "version 1")] {
+    for (file, word) in [("keytool.jks", "ssl.key.password"), ("ed448.pem", "its key is Ed448")] {
         let path = testdata.join(file).display().to_string();
         let flags = [("listeners", "SSL://127.0.0.1:0"), ("ssl.keystore.location", &path)];
         let said = start(flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec()).await;

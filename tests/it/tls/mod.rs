@@ -1,6 +1,7 @@
 //! Listeners with TLS, with rustls as the client.
 
 mod authority;
+mod chains;
 mod commands;
 mod listeners;
 pub mod own;
