@@ -16,8 +16,9 @@ use klamm_types::parse_duration;
 use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
+use crate::java_options::JavaOptions;
 use crate::output::Output;
-use crate::text_file;
+use crate::{providers, text_file};
 
 /// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
@@ -104,7 +105,8 @@ impl Properties {
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()
             .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
-        Ok(Self { bootstrap: bootstraps.into_iter().next_back().map(|(_, list)| list), pairs })
+        let bootstrap = bootstraps.into_iter().next_back().map(|pair| providers::resolve_one(pair, &pairs));
+        Ok(Self { bootstrap: bootstrap.transpose()?, pairs })
     }
 }
 
@@ -141,13 +143,14 @@ impl ClientProperties {
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
         }
-        let mut notes = Vec::new();
-        if let Some(file) = self.file(variable)? {
-            let outcome = config.set_all(pairs(&file.pairs));
-            notes = outcome.map_err(|error| bad_file(format!("'--command-config': {error}")))?;
-        }
-        notes.extend(config.set_all(pairs(&self.x)).map_err(|error| usage(format!("'-X': {error}")))?);
+        let mut file = self.file(variable)?.map(|file| file.pairs.clone()).unwrap_or_default();
+        let (mut flags, java) = (self.x.clone(), JavaOptions::from_environment());
+        let mut notes = providers::resolve([&mut file, &mut flags], &java).map_err(bad_file)?;
+        let outcome = config.set_all(pairs(&file));
+        notes.extend(outcome.map_err(|error| bad_file(format!("'--command-config': {error}")))?);
+        notes.extend(config.set_all(pairs(&flags)).map_err(|error| usage(format!("'-X': {error}")))?);
         if connects {
+            java.add_client_login(&mut config).map_err(bad_file)?;
             notes.extend(config.secure().map_err(|error| usage(error.to_string()))?);
         }
         for note in notes {

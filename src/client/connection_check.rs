@@ -203,7 +203,10 @@ impl Checker<'_> {
             }
             Err(why) => {
                 let why = match self.properties_for(None).await {
-                    Some(properties) => format!("this listener does not use TLS: set {properties}"),
+                    Some(properties) => format!(
+                        "this listener does not use TLS (it serves clients with {properties}): connect to a listener \
+                        with TLS, or enable TLS on this one"
+                    ),
                     None => why,
                 };
                 Err(failed_step(Step::Tls, why))
@@ -288,7 +291,8 @@ impl Checker<'_> {
                 "SASL mechanism {mechanism} is not enabled on this listener: set sasl.mechanism to one of {offered}"
             )),
             ErrorCode::IllegalSaslState => Some(format!(
-                "this listener does not use SASL authentication: set security.protocol={protocol}"
+                "this listener does not use SASL authentication (it serves clients with security.protocol={protocol}): \
+                connect to a listener with SASL, or enable SASL on this one"
             )),
             code => Some(describe_code(code)),
         };

@@ -150,10 +150,11 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
             "interceptor.classes",
             "metric.reporters",
             "security.providers",
-            "config.providers",
         ],
         Ignored(NO_JVM),
     ),
+    // The commands resolve references before they set any property.
+    (&["config.providers"], Sets(|_, _| Ok(()))),
     (
         &[
             "send.buffer.bytes",

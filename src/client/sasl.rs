@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn cve_2024_31141_values_that_name_a_file_or_a_variable_are_taken_as_they_stand() {
+    fn cve_2024_31141_the_client_itself_resolves_no_file_or_variable_in_a_value() {
         for password in ["${file:/etc/passwd:root}", "${env:HOME}", "${dir:/etc:passwd}"] {
             let provided = [
                 SASL,

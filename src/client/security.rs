@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use klamm_config::{KeyStore, Password, SecurityProtocol, ServerVerification, Source, TlsSettings};
-use klamm_net::tls::TlsClient;
+use klamm_net::tls::{TlsClient, trusted_as_pem};
 
 use crate::config::{ClientConfig, ConfigError};
 use crate::properties::Property::{self, Ignored, Sets, Unsupported};
@@ -85,6 +85,7 @@ pub(crate) const SECURITY_PROPERTIES: &[(&[&str], Property)] = &[
         ],
         Ignored(BUILT_IN_TLS),
     ),
+    (&["ssl.client.auth"], Ignored("it is a setting of brokers")),
     (&["ssl.engine.factory.class", "ssl.engine.location", "ssl.engine.id"], Unsupported(BUILT_IN_TLS)),
     (&["ssl.crl.location"], Unsupported("klamm does not support certificate revocation lists")),
 ];
@@ -118,6 +119,20 @@ impl ClientConfig {
 }
 
 impl ClientConfig {
+    /// Whether `security.protocol` needs SASL credentials that the properties do not have.
+    #[must_use]
+    pub fn lacks_credentials(&self) -> bool {
+        let has_sasl = self.security.protocol.is_some_and(SecurityProtocol::has_sasl);
+        has_sasl && !self.login.has_credentials() && self.login.login().is_err()
+    }
+
+    /// The certificates of the configured truststore as PEM; `None` if the system's authorities are trusted.
+    pub fn trusted_certificates(&self) -> Result<Option<String>, ConfigError> {
+        let store = self.security.tls()?.trust_store;
+        let text = store.map(|store| trusted_as_pem(&store, &|path| std::fs::read(path))).transpose();
+        text.map_err(|error| ConfigError::Conflict(error.to_string()))
+    }
+
     /// A TLS client for HTTPS, built from the same properties regardless of `security.protocol`.
     pub fn http_tls_client(&self) -> Result<Arc<TlsClient>, ConfigError> {
         let client = TlsClient::new(&self.security.tls()?, &|path| std::fs::read(path));

@@ -58,6 +58,7 @@ mod tests {
         assert_eq!(config, Ok(Some(AuthorizerConfig { super_users, allow_everyone_if_no_acl_found: true })));
         let said = load(&[(CLASS, "org.example.Authorizer")]).unwrap_err();
         assert!(said.contains("does not support other authorizers"), "{said}");
+        assert!(said.ends_with(STANDARD_AUTHORIZER), "the default would allow everything: {said}");
         let said = load(&[(CLASS, STANDARD_AUTHORIZER), (SUPER_USERS, "anna")]).unwrap_err();
         assert!(said.contains("such as User:anna"), "{said}");
     }

@@ -2,6 +2,8 @@
 
 use thiserror::Error;
 
+use super::authorizer::STANDARD_AUTHORIZER;
+use super::layers::broker_key;
 use super::properties::shortened;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -21,7 +23,7 @@ pub enum ConfigError {
         why: String,
     },
     /// The value needs a feature that klamm does not support.
-    #[error("{name}={value} is rejected: klamm does not support {part} yet; leave {name} at its default")]
+    #[error("{name}={value} is rejected: klamm does not support {part} yet; {}", instead(.name))]
     Unsupported {
         name: String,
         /// Hidden for a password.
@@ -63,6 +65,23 @@ impl ConfigError {
     }
 }
 
+/// What to do about an unsupported value. Where the key protects something, its default would silently not.
+fn instead(name: &str) -> String {
+    let replacement = match broker_key(name).map_or(name, |key| key.name) {
+        "authorizer.class.name" => return format!("for ACLs, set {name}={STANDARD_AUTHORIZER}"),
+        "alter.config.policy.class.name" => "ACLs for the operation AlterConfigs",
+        "create.topic.policy.class.name" => "ACLs for the operation Create",
+        "client.quota.callback.class" => "quotas ('klamm quotas set')",
+        "principal.builder.class" => "ssl.principal.mapping.rules",
+        "sasl.oauthbearer.jwt.validator.class" => {
+            "sasl.oauthbearer.jwks.endpoint.url and the sasl.oauthbearer.expected.* keys"
+        }
+        "ssl.engine.factory.class" => "ssl.keystore.location and ssl.truststore.location",
+        _ => return format!("leave {name} at its default"),
+    };
+    format!("replace it with {replacement}")
+}
+
 fn lines(errors: &[ConfigError]) -> String {
     errors.iter().map(|error| format!("\n  {error}")).collect()
 }
@@ -83,6 +102,13 @@ pub enum Warning {
     /// TLS or SASL keys, although no listener uses that protocol.
     #[error("no listener uses {part}, so these settings have no effect: {}", .names.join(", "))]
     NoListenerUses { part: &'static str, names: Vec<String> },
+    /// Per-listener TLS or SASL keys that name no listener with that protocol.
+    #[error(
+        "these settings name no listener that uses them, so they have no effect: {}; in a KAFKA_ variable, an \
+        underscore in a listener's name is written as two",
+        .0.join(", ")
+    )]
+    NoSuchListener(Vec<String>),
     /// Keys of a file whose values Kafka would read as other text.
     #[error(
         "klamm reads the file as UTF-8, Apache Kafka as ISO 8859-1, so these values differ: {}; use \\uXXXX \

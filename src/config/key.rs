@@ -155,13 +155,20 @@ impl ConfigKey {
     pub fn is_dynamic(&self) -> bool {
         self.update != Update::ReadOnly
             && !STATIC_KEYS.contains(&self.name)
-            && !self.name.starts_with(STATIC_KEY_PREFIX)
+            && (!self.name.starts_with(SASL_PREFIX) || self.is_of_unused_mechanism())
+    }
+
+    /// Whether it is a SASL key that nothing reads, such as those of Kerberos.
+    fn is_of_unused_mechanism(&self) -> bool {
+        self.name.starts_with(SASL_PREFIX) && matches!(self.effect, Effect::NoEffect(_))
     }
 
     /// Whether a listener may override it as `listener.name.<listener>.<key>`.
     #[must_use]
     pub fn is_per_listener(&self) -> bool {
-        matches!(self.effect, Effect::AppliesToListeners(_)) || ALSO_PER_LISTENER.contains(&self.name)
+        matches!(self.effect, Effect::AppliesToListeners(_))
+            || ALSO_PER_LISTENER.contains(&self.name)
+            || self.is_of_unused_mechanism()
     }
 
     #[must_use]
@@ -310,9 +317,9 @@ impl ConfigKey {
 }
 
 /// Read only at startup, although they are dynamic in Kafka.
-const STATIC_KEYS: &[&str] = &["listeners", "listener.security.protocol.map"];
-/// So are all SASL keys, so that passwords and classes cannot be set remotely.
-const STATIC_KEY_PREFIX: &str = "sasl.";
+const STATIC_KEYS: &[&str] = &["config.providers", "listeners", "listener.security.protocol.map"];
+/// So are all SASL keys that have an effect, so that passwords and classes cannot be set remotely.
+const SASL_PREFIX: &str = "sasl.";
 
 /// Kafka drops duplicate list items.
 fn distinct(items: Vec<String>) -> Vec<String> {

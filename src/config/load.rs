@@ -96,8 +96,44 @@ impl BrokerConfig {
             };
             !matches!(warning, Warning::NoListenerUses { part, .. } if has_part(part))
         });
+        let is_new = |name: &String| !warnings.iter().any(|warning| lists_as_idle(warning, name));
+        let is_given =
+            |name: &String| layers.file.iter().chain(&layers.flags).any(|(given, _)| given == name);
+        let astray: Vec<String> =
+            config.overrides_without_listener().filter(is_given).filter(is_new).collect();
+        warnings.extend((!astray.is_empty()).then_some(Warning::NoSuchListener(astray)));
         Ok((config, warnings))
     }
+
+    /// The per-listener TLS and SASL keys that are set, but name no listener of this node with that protocol.
+    pub fn overrides_without_listener(&self) -> impl Iterator<Item = String> {
+        let is_astray = |name: &&String| {
+            let (Some(key), Some(rest)) = (listener_key(name), name.strip_prefix("listener.name.")) else {
+                return false;
+            };
+            // The listener, followed by a mechanism if there is one.
+            let scope = rest.trim_end_matches(key.name).trim_end_matches('.');
+            match key.effect {
+                Effect::AppliesToListeners(table::TLS) => {
+                    !self.tls.keys().any(|own| own.to_ascii_lowercase() == scope)
+                }
+                Effect::AppliesToListeners(_) => {
+                    let listener = scope.split('.').next().unwrap_or_default();
+                    !self
+                        .sasl
+                        .keys()
+                        .chain(self.sasl_client.keys())
+                        .any(|own| own.to_ascii_lowercase() == listener)
+                }
+                _ => false,
+            }
+        };
+        self.layers().fixed.keys().chain(self.layers().broker.keys()).filter(is_astray).cloned()
+    }
+}
+
+fn lists_as_idle(warning: &Warning, name: &String) -> bool {
+    matches!(warning, Warning::NoListenerUses { names, .. } if names.contains(name))
 }
 
 /// The properties file with `--set`, `-d` and `--node` applied.
@@ -268,7 +304,7 @@ mod tests {
     #[test]
     fn all_invalid_settings_of_a_file_are_reported_together() {
         let said = load(&[
-            ("config.providers", "env"),
+            ("principal.builder.class", "org.example.Builder"),
             ("authorizer.class.name", "org.example.Authorizer"),
             ("listeners", "CLIENTS://:9092,OTHERS://:9093,CONTROLLER://:9094"),
             ("controller.listener.names", "CONTROLLER"),
@@ -280,7 +316,7 @@ mod tests {
         .unwrap_err();
         assert!(said.starts_with("4 settings are invalid:\n"), "{said}");
         for word in [
-            "config.providers=env",
+            "replace it with ssl.principal.mapping.rules",
             "authorizer.class.name=",
             "Invalid value 1GiB for configuration log.segment.bytes",
             "did you mean \"num.partitions\"?",
@@ -308,6 +344,22 @@ mod tests {
             said.contains("configuration listener.name.a.max.connections"),
             "the name in the file: {said}"
         );
+    }
+
+    #[test]
+    fn a_security_setting_for_an_unknown_listener_is_reported() {
+        let (_, said) = load(&[
+            ("listeners", "SASL_SSL://:9092"),
+            ("ssl.keystore.location", "/k.pem"),
+            ("listener.name.sasl_ssl.plain.sasl.jaas.config", "x"),
+            ("listener.name.sasl_ssl.ssl.enabled.protocols", "TLSv1.3"),
+            ("listener.name.sasl.ssl.ssl.client.auth", "required"),
+            ("listener.name.outside.sasl.enabled.mechanisms", "PLAIN"),
+        ])
+        .unwrap();
+        let names =
+            ": listener.name.outside.sasl.enabled.mechanisms, listener.name.sasl.ssl.ssl.client.auth;";
+        assert!(said.contains(names) && said.lines().count() == 1, "{said}");
     }
 
     #[test]

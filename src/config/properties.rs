@@ -34,6 +34,19 @@ pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
     Ok(pairs)
 }
 
+/// Parses the text after a key's `=`, given on its own. Unlike in a file, a line break without a backslash does not end it.
+pub fn parse_value(text: &str) -> Result<String, String> {
+    let mut joined = String::with_capacity(text.len());
+    let mut is_continued = true;
+    for line in text.split_inclusive('\n') {
+        let line = if is_continued { line.trim_start_matches(is_blank) } else { line };
+        let content = line.trim_end_matches(['\n', '\r']);
+        is_continued = ends_with_continuation(content);
+        joined.push_str(if is_continued { &content[..content.len() - 1] } else { line });
+    }
+    unescape(&mut joined.chars().peekable(), |_| false)
+}
+
 /// Escapes a value as ASCII, because Java does not read the file as UTF-8.
 #[must_use]
 pub fn escape(value: &str) -> String {

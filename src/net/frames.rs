@@ -38,8 +38,8 @@ pub enum FrameError {
     TooLarge { size: usize, max: usize },
     /// 0x16 0x03: the client speaks TLS to a listener that does not.
     #[error(
-        "the client began a TLS handshake, but this listener speaks plain text: set the client's security.protocol to \
-        PLAINTEXT, or to SASL_PLAINTEXT where it asks for a login"
+        "the client began a TLS handshake, but this listener speaks plain text: connect the client to a listener \
+        with TLS, or give this one SSL or SASL_SSL in listener.security.protocol.map"
     )]
     TlsHello,
     /// `GET `, `POST` and the like.

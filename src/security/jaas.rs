@@ -1,10 +1,12 @@
-//! Parses `sasl.jaas.config`: a broker's PLAIN users, and a client's credentials.
+//! Parses `sasl.jaas.config` and JAAS files: a broker's PLAIN users, and a client's credentials.
 //!
 //! ```text
 //! org.apache.kafka.common.security.plain.PlainLoginModule required username="broker" password="…" user_anna="…";
 //! ```
-//! The grammar is that of Java's tokenizer as Kafka configures it: words, quoted strings with C escapes, comments.
+//! The grammar is that of Java's tokenizer as Kafka configures it: words, quoted strings with C escapes, comments. A
+//! file has named sections of such entries: `KafkaServer { … };`.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
 
@@ -27,6 +29,7 @@ pub enum Module {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     pub module: Module,
+    class: String,
     options: Vec<(String, Secret)>,
 }
 
@@ -40,6 +43,8 @@ enum Token {
     Word(String),
     Equals,
     End,
+    Open,
+    Close,
 }
 
 impl Module {
@@ -72,6 +77,14 @@ impl Entry {
         self.options.iter().filter_map(|(name, value)| Some((name.strip_prefix("user_")?, value)))
     }
 
+    /// The entry as a value of `sasl.jaas.config`.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let options =
+            self.options.iter().map(|(name, value)| format!(" {}={}", quoted(name), quoted(value.reveal())));
+        format!("{} required{};", quoted(&self.class), options.collect::<String>())
+    }
+
     /// The options with this prefix, without it. Their values must not be secret.
     pub fn prefixed<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (String, String)> + 'a {
         let options = self.options.iter();
@@ -84,11 +97,6 @@ impl Entry {
 /// The JAAS configuration of a SCRAM client.
 #[must_use]
 pub fn scram_login(user: &str, password: &Secret) -> String {
-    let quoted = |text: &str| {
-        let escaped =
-            text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
-        format!("\"{escaped}\"")
-    };
     format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username={} password={};",
         quoted(user),
@@ -96,34 +104,67 @@ pub fn scram_login(user: &str, password: &Secret) -> String {
     )
 }
 
+fn quoted(text: &str) -> String {
+    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+    format!("\"{escaped}\"")
+}
+
+fn wrong(why: &str) -> JaasError {
+    JaasError(why.to_owned())
+}
+
 /// Parses all login module entries.
 pub fn parse(text: &str) -> Result<Vec<Entry>, JaasError> {
-    let wrong = |why: &str| JaasError(why.to_owned());
-    let mut tokens = Tokens { rest: text.chars().peekable() };
+    let mut tokens = Tokens { rest: text.chars().peekable(), has_sections: false };
     let mut entries = Vec::new();
     while let Some(token) = tokens.next_token()? {
-        let Token::Word(class) = token else { return Err(wrong("does not begin with a login module")) };
-        match tokens.next_token()? {
-            Some(Token::Word(flag)) if is_control_flag(&flag) => {}
-            _ => return Err(wrong("has no 'required' after its login module")),
-        }
-        let mut options = Vec::new();
-        loop {
-            let name = match tokens.next_token()? {
-                Some(Token::Word(name)) => name,
-                Some(Token::End) => break,
-                Some(Token::Equals) => return Err(wrong("has an equals sign without a name before it")),
-                None => return Err(wrong("does not end with a semicolon")),
-            };
-            match (tokens.next_token()?, tokens.next_token()?) {
-                (Some(Token::Equals), Some(Token::Word(value))) => options.push((name, Secret::new(value))),
-                // The token is not quoted in the error, because it may be a password.
-                _ => return Err(wrong("has an option that is not NAME=\"VALUE\"")),
-            }
-        }
-        entries.push(Entry { module: Module::of_class(&class), options });
+        entries.push(tokens.entry(token)?);
     }
     if entries.is_empty() { Err(wrong("is empty")) } else { Ok(entries) }
+}
+
+/// Parses a JAAS file into its sections. As in Java, `${NAME}` in a value stands for a system `property`.
+pub fn parse_file(
+    text: &str,
+    property: impl Fn(&str) -> Option<String>,
+) -> Result<BTreeMap<String, Vec<Entry>>, JaasError> {
+    let mut tokens = Tokens { rest: text.chars().peekable(), has_sections: true };
+    let mut sections = BTreeMap::new();
+    while let Some(token) = tokens.next_token()? {
+        let (Token::Word(name), Some(Token::Open)) = (token, tokens.next_token()?) else {
+            return Err(wrong("has text outside of a section such as 'KafkaServer { … };'"));
+        };
+        let unended = || wrong("has a section that does not end with '};'");
+        let mut entries = Vec::new();
+        loop {
+            match tokens.next_token()?.ok_or_else(unended)? {
+                Token::Close => break,
+                first => entries.push(tokens.entry(first)?),
+            }
+        }
+        if tokens.next_token()? != Some(Token::End) {
+            return Err(unended());
+        }
+        for (_, value) in entries.iter_mut().flat_map(|entry| &mut entry.options) {
+            *value = Secret::new(expand(value.reveal(), &property)?);
+        }
+        if sections.insert(name, entries).is_some() {
+            return Err(wrong("has two sections of the same name"));
+        }
+    }
+    Ok(sections)
+}
+
+fn expand(value: &str, property: impl Fn(&str) -> Option<String>) -> Result<String, JaasError> {
+    let (mut expanded, mut rest) = (String::new(), value);
+    while let Some((before, (name, after))) =
+        rest.split_once("${").and_then(|(before, open)| Some((before, open.split_once('}')?)))
+    {
+        let value = property(name).ok_or_else(|| wrong("has a ${NAME} that no -DNAME=VALUE defines"))?;
+        expanded.extend([before, &value]);
+        rest = after;
+    }
+    Ok(expanded + rest)
 }
 
 fn is_control_flag(word: &str) -> bool {
@@ -132,9 +173,35 @@ fn is_control_flag(word: &str) -> bool {
 
 struct Tokens<'a> {
     rest: Peekable<Chars<'a>>,
+    /// Whether braces are tokens.
+    has_sections: bool,
 }
 
 impl Tokens<'_> {
+    fn entry(&mut self, first: Token) -> Result<Entry, JaasError> {
+        let Token::Word(class) = first else { return Err(wrong("does not begin with a login module")) };
+        match self.next_token()? {
+            Some(Token::Word(flag)) if is_control_flag(&flag) => {}
+            _ => return Err(wrong("has no 'required' after its login module")),
+        }
+        let mut options = Vec::new();
+        loop {
+            let name = match self.next_token()? {
+                Some(Token::Word(name)) => name,
+                Some(Token::End) => return Ok(Entry { module: Module::of_class(&class), class, options }),
+                Some(Token::Equals) => return Err(wrong("has an equals sign without a name before it")),
+                Some(Token::Open | Token::Close) | None => {
+                    return Err(wrong("has a login module that does not end with a semicolon"));
+                }
+            };
+            match (self.next_token()?, self.next_token()?) {
+                (Some(Token::Equals), Some(Token::Word(value))) => options.push((name, Secret::new(value))),
+                // The token is not quoted in the error, because it may be a password.
+                _ => return Err(wrong("has an option that is not NAME=\"VALUE\"")),
+            }
+        }
+    }
+
     fn next_token(&mut self) -> Result<Option<Token>, JaasError> {
         loop {
             let Some(first) = self.rest.next() else { return Ok(None) };
@@ -146,10 +213,16 @@ impl Tokens<'_> {
                 }
                 '=' => Token::Equals,
                 ';' => Token::End,
+                '{' if self.has_sections => Token::Open,
+                '}' if self.has_sections => Token::Close,
                 '"' | '\'' => Token::Word(self.quoted(first)?),
                 first => {
                     let mut word = String::from(first);
-                    let ends = |c: &char| matches!(c, '\0'..=' ' | '/' | '=' | ';' | '"' | '\'');
+                    let has_sections = self.has_sections;
+                    let ends = |c: &char| {
+                        matches!(c, '\0'..=' ' | '/' | '=' | ';' | '"' | '\'')
+                            || (has_sections && matches!(c, '{' | '}'))
+                    };
                     while let Some(next) = self.rest.next_if(|c| !ends(c)) {
                         word.push(next);
                     }
@@ -266,6 +339,28 @@ mod tests {
         let entry = one(&scram_login("anna", &password));
         assert_eq!((&entry.module, entry.option("username")), (&Module::Scram, Some(&Secret::new("anna"))));
         assert_eq!(entry.option("password"), Some(&password));
+    }
+
+    #[test]
+    fn a_file_has_sections_whose_values_may_name_system_properties() {
+        let property = |name: &str| (name == "word").then(|| "s\"e".to_owned());
+        let text = "// ours\nKafkaServer{a.PlainLoginModule required user_a=\"<${word}>\"; b.ScramLoginModule optional;};\n\
+            inside.KafkaServer { };";
+        let sections = parse_file(text, property).unwrap();
+        let [plain, scram] = &sections["KafkaServer"][..] else { panic!("two entries") };
+        assert_eq!((plain.option("user_a"), &scram.module), (Some(&Secret::new("<s\"e>")), &Module::Scram));
+        assert_eq!(one(&plain.to_text()), *plain);
+        assert_eq!(sections["inside.KafkaServer"], []);
+        for (text, why) in [
+            ("M required password=hunter2;", "outside"),
+            ("A { M required password=hunter2 };", "semicolon"),
+            ("A { M required password=hunter2; }", "'};'"),
+            ("A { M required password=\"${hunter2}\"; };", "-DNAME"),
+            ("A {}; A {};", "two sections"),
+        ] {
+            let said = parse_file(text, property).unwrap_err().to_string();
+            assert!(said.contains(why) && !said.contains("hunter2"), "{text}: {said}");
+        }
     }
 
     #[test]

@@ -88,7 +88,7 @@ fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
     assert_fails_at(
         &check(plain.address(), &[encrypts, &trusting], &[]),
         "tls",
-        "set security.protocol=PLAINTEXT",
+        "clients with security.protocol=PLAINTEXT",
     );
     assert_fails_at(&check(tls.address(), &[encrypts, &other], &[]), "tls", "ssl.truststore.location");
 }

@@ -112,7 +112,7 @@ const ROWS: &[(&str, &str)] = &[
         "remote configuration names no code: login modules, JNDI, LDAP (also CVE-2025-27818, -27819)",
     ),
     ("cve_2025_27817", "a client configuration reads no URL: OAUTHBEARER"),
-    ("cve_2024_31141", "a client configuration reads no file or variable through a provider"),
+    ("cve_2024_31141", "providers read files and variables only for a local configuration"),
     ("cve_2026_35554", "the producer owns its buffers until the socket is done with them (also KAFKA-19012)"),
     ("cve_2019_12399", "sensitive values are not shown"),
     // Limits.

@@ -44,6 +44,7 @@ mod kafka_directories;
 mod kafka_metadata;
 mod kill;
 mod limits;
+mod local_settings;
 mod logins;
 mod manual;
 mod message_tables;

@@ -113,9 +113,7 @@ impl Decision {
                 format!("{entry}; {granted} implies {requested}")
             }
             Self::NoMatch { has_entries: true } => "no ACL allows it".to_owned(),
-            Self::NoMatch { has_entries: false } => {
-                "the resource has no ACL; allow.everyone.if.no.acl.found=true would allow it".to_owned()
-            }
+            Self::NoMatch { has_entries: false } => "the resource has no ACL".to_owned(),
         }
     }
 }

@@ -14,6 +14,7 @@ use anyhow::Context as _;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_config::{Layers, ListenAddress, properties};
+use klamm_security::jaas;
 
 use super::{BootstrapTopic, Ready, topics};
 
@@ -60,7 +61,7 @@ pub(super) struct EnvironmentArgs {
     /// Read settings from environment variables like Kafka's container images: KAFKA_NUM_PARTITIONS=3 is
     /// num.partitions=3
     ///
-    /// '_' stands for a dot, '__' for an underscore, '___' for a dash. They override --config, and --set overrides
+    /// '_' stands for a dot, '__' for an underscore, '___' for a dash. Values are read as in a properties file. They override --config, and --set overrides
     /// them. CLUSTER_ID is the id of a new cluster. KAFKA_CREATE_TOPICS lists topics to create, as
     /// NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY],… The policy may be compact,delete, so a topic named like a policy
     /// needs its partition count after a comma: delete:1. By default the broker listens on port 9092 of all addresses
@@ -118,18 +119,15 @@ pub(super) fn read(
     for (name, value) in &variables {
         let Some(rest) = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix)) else { continue };
         if !is_no_setting(rest) && !rest.is_empty() {
-            settings.insert(key(rest), value.clone());
+            let key = key(rest);
+            let (value, warning) = value_of(&key, value);
+            warning.inspect(|why| tracing::warn!("{name} is read as a line of a properties file, {why}"));
+            settings.insert(key, value);
         }
     }
     find_secrets(&mut settings, Path::new(SECRETS))?;
     forget_zookeeper(&mut settings);
-    if variables.get("KAFKA_OPTS").is_some_and(|options| options.contains("java.security.auth.login.config"))
-    {
-        tracing::warn!(
-            "klamm does not read the JAAS file of KAFKA_OPTS: put its login module into \
-            KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG"
-        );
-    }
+    forget_host_and_port(&mut settings);
     add_defaults(&mut settings, file);
     let topics = variables.get("KAFKA_CREATE_TOPICS").map_or(Ok(Vec::new()), |list| {
         let separator = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").map_or("", String::as_str);
@@ -150,6 +148,31 @@ fn is_no_setting(rest: &str) -> bool {
 
 fn key(name: &str) -> String {
     name.to_lowercase().replace("___", "-").replace("__", "\0").replace('_', ".").replace('\0', "_")
+}
+
+/// The images write each variable into a properties file, where a backslash escapes the next character or continues the line.
+/// A value that was evidently not written for that is taken as it stands. Also returns the end of a warning, if any.
+fn value_of(key: &str, text: &str) -> (String, Option<&'static str>) {
+    const KEPT: &str =
+        "but makes sense only as it stands, and is used so; Kafka needs each backslash doubled";
+    const DROPPED: &str = "which drops a single backslash before a letter or digit; double it to keep it";
+    let Ok(value) = properties::parse_value(text) else { return (text.to_owned(), Some(KEPT)) };
+    let without_pairs = text.replace("\\\\", "");
+    let escapes = |wanted: &dyn Fn(char) -> bool| {
+        without_pairs.split('\\').skip(1).any(|rest| rest.starts_with(wanted))
+    };
+    let is_literal = if key.ends_with("sasl.jaas.config") {
+        jaas::parse(&value).is_err() && jaas::parse(text).is_ok()
+    } else {
+        // Without its backslash, a character class matches the wrong names, and an escaped slash ends the pattern.
+        key.ends_with("ssl.principal.mapping.rules")
+            && without_pairs == text
+            && escapes(&|c| "dDsSwWpPb/".contains(c))
+    };
+    if is_literal {
+        return (text.to_owned(), Some(KEPT));
+    }
+    (value, escapes(&|c| c.is_alphanumeric() && !"tnrfu".contains(c)).then_some(DROPPED))
 }
 
 fn find_secrets(settings: &mut BTreeMap<String, String>, folder: &Path) -> anyhow::Result<()> {
@@ -176,6 +199,17 @@ fn forget_zookeeper(settings: &mut BTreeMap<String, String>) {
     if settings.len() < before && !settings.contains_key("controller.quorum.voters") {
         tracing::warn!(
             "klamm ignores the ZooKeeper settings: without KAFKA_CONTROLLER_QUORUM_VOTERS this broker is a standalone node"
+        );
+    }
+}
+
+/// Kafka 3.0 removed these keys, which older images still have.
+fn forget_host_and_port(settings: &mut BTreeMap<String, String>) {
+    let names = ["advertised.host.name", "advertised.port"];
+    if names.map(|name| settings.remove(name)).iter().any(Option::is_some) {
+        tracing::warn!(
+            "KAFKA_ADVERTISED_HOST_NAME and KAFKA_ADVERTISED_PORT are ignored: give the address for clients as \
+            KAFKA_ADVERTISED_LISTENERS=LISTENER://HOST:PORT"
         );
     }
 }
@@ -258,6 +292,31 @@ mod tests {
             ("LISTENER_NAME_SECURE_SCRAM-SHA-256_X", "listener.name.secure.scram-sha-256.x"),
         ] {
             assert_eq!(key(name), expected);
+        }
+    }
+
+    #[test]
+    fn values_are_properties_text_unless_they_make_sense_only_as_they_stand() {
+        let (rules, login) = ("ssl.principal.mapping.rules", "listener.name.a.plain.sasl.jaas.config");
+        for (key, text, expected, warns) in [
+            (
+                login,
+                "M required \\\n   a=\"b\" \\\r\n\tc=\\\"d\\\";\n",
+                "M required a=\"b\" c=\"d\";\n",
+                false,
+            ),
+            (login, "M required\n  a=\"b\";", "M required\n  a=\"b\";", false),
+            (login, r#"M required a="b\"c";"#, r#"M required a="b\"c";"#, true),
+            ("ssl.keystore.key", r"-----BEGIN-----\nAA\n", "-----BEGIN-----\nAA\n", false),
+            ("ssl.keystore.key", "-----BEGIN-----\nAA\n", "-----BEGIN-----\nAA\n", false),
+            (rules, r"RULE:^CN=(\\w+)$/$1/", r"RULE:^CN=(\w+)$/$1/", false),
+            (rules, r"RULE:^CN=(\w+)$/$1/", r"RULE:^CN=(\w+)$/$1/", true),
+            ("ssl.key.password", r"k\u00f6\\ln", r"kö\ln", false),
+            ("ssl.key.password", r"a\b", "ab", true),
+            ("ssl.key.password", r"a\user", r"a\user", true),
+        ] {
+            let (value, warning) = value_of(key, text);
+            assert_eq!((value.as_str(), warning.is_some()), (expected, warns), "{text}");
         }
     }
 

@@ -8,6 +8,7 @@
 mod environment;
 mod metadata_dir;
 mod metrics;
+mod references;
 mod registry;
 mod systemd;
 mod topics;
@@ -169,10 +170,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_for_image {
         environment::add_to(&mut layers, &mut topics)?;
     }
+    references::resolve(&mut layers)?;
     metadata_dir::reconcile(&mut layers);
     let tls = tls.map(|folder| bootstrap_certificates(folder.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
+    references::add_jaas_file(&mut layers);
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
     let (config, warnings) = BrokerConfig::load(layers).map_err(|error| usage(error.to_string()))?;
     for warning in warnings {

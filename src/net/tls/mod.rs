@@ -32,6 +32,7 @@ use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, SupportedKxGroup};
 use rustls::version::{TLS12, TLS13};
 pub use server::TlsServer;
+pub use stores::trusted_as_pem;
 pub use stream::TlsStream;
 use thiserror::Error;
 use tracing::warn;

@@ -95,8 +95,16 @@ pub(super) fn inline_trust_store(authorities: &[CertificateDer<'_>]) -> TrustSto
 }
 
 fn inline(certificates: &[CertificateDer<'_>]) -> Source {
-    let text: String = certificates.iter().map(|der| pem::encode("CERTIFICATE", der)).collect();
-    Source::Text(Password::new(text))
+    Source::Text(Password::new(to_pem(certificates)))
+}
+
+fn to_pem(certificates: &[CertificateDer<'_>]) -> String {
+    certificates.iter().map(|der| pem::encode("CERTIFICATE", der)).collect()
+}
+
+/// The trusted certificates of a truststore in any format, as PEM.
+pub fn trusted_as_pem(store: &TrustStore, read: &ReadFile<'_>) -> Result<String, TlsError> {
+    Ok(to_pem(&authorities(store, read)?))
 }
 
 fn open(source: &Source, key: &str, read: &ReadFile<'_>) -> Result<(String, Content), TlsError> {

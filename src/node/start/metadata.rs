@@ -127,7 +127,7 @@ fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
         Some(config) => {
             warn!(
                 "the cluster has {acls} ACLs, and they are enforced. Name the super users with \
-                --set super.users=User:NAME, or disable ACLs with --set authorizer.class.name="
+                --set super.users=User:NAME"
             );
             config
         }

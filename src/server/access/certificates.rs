@@ -3,7 +3,7 @@
 //! Certificates are reloaded at runtime: the files are checked every few seconds, and immediately on request. Unusable
 //! files change nothing, and the reason is logged. Open connections are not affected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -37,6 +37,8 @@ pub struct Certificates {
     servers: BTreeMap<String, Arc<TlsServer>>,
     clients: BTreeMap<String, Arc<TlsClient>>,
     loaded_from: Mutex<BTreeMap<String, Loaded>>,
+    /// The overrides that name no listener, as of the current configuration.
+    astray: Mutex<BTreeSet<String>>,
 }
 
 /// The settings and files that a listener's certificates were loaded from.
@@ -88,7 +90,8 @@ impl Certificates {
                 clients.insert(name.clone(), Arc::new(client));
             }
         }
-        Ok(Self { servers, clients, loaded_from: Mutex::new(loaded_from) })
+        let astray = Mutex::new(config.overrides_without_listener().collect());
+        Ok(Self { servers, clients, loaded_from: Mutex::new(loaded_from), astray })
     }
 
     /// `None` for a listener without TLS.
@@ -148,6 +151,7 @@ impl Certificates {
 
     /// Applies changed TLS settings.
     pub fn follow(&self, config: &BrokerConfig) {
+        *self.astray.lock() = config.overrides_without_listener().collect();
         for (name, made) in &mut *self.loaded_from.lock() {
             let Some(tls) = config.tls.get(name).filter(|tls| **tls != made.tls) else { continue };
             let files = stamps(tls);
@@ -156,8 +160,15 @@ impl Certificates {
         }
     }
 
-    /// Why the certificates in `config` could not be loaded, if so.
+    /// Why the TLS settings in `config` would not take effect, if so.
     pub fn refuse(&self, config: &BrokerConfig) -> Option<String> {
+        if let Some(name) =
+            config.overrides_without_listener().find(|name| !self.astray.lock().contains(name))
+        {
+            return Some(format!(
+                "{name} would have no effect: this broker has no TLS listener of that name"
+            ));
+        }
         let loaded_from = self.loaded_from.lock();
         config.tls.iter().find_map(|(name, tls)| {
             loaded_from.get(name).filter(|made| made.tls != *tls)?;

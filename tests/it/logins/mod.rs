@@ -192,7 +192,7 @@ async fn a_listener_that_nobody_could_log_in_at_does_not_open() {
         ),
         (&[("sasl.enabled.mechanisms", "SCRAM-SHA-512"), foreign], &["org.example.Ldap", "Java class"]),
         (&[oauth], &["sasl.oauthbearer.jwks.endpoint.url"]),
-        (&[oauth, keys], &["sasl.oauthbearer.expected.audience", "allow.unverified.audience"]),
+        (&[oauth, keys], &["sasl.oauthbearer.expected.audience", "identity provider"]),
         (&[oauth, keys, audience], &["sasl.oauthbearer.expected.issuer"]),
         (&[oauth, keys, audience, ("sasl.oauthbearer.expected.issuer", "i")], &["cannot read /nowhere"]),
     ] {

@@ -60,7 +60,7 @@ pub enum SaslConfigProblem {
     #[error("OAUTHBEARER is enabled without keys to validate tokens: set sasl.oauthbearer.jwks.endpoint.url")]
     NoKeys,
     #[error(
-        "OAUTHBEARER cannot validate the token's {1} without {0}: set it, or sasl.oauthbearer.allow.unverified.{1}=true"
+        "OAUTHBEARER cannot validate the token's {1} without {0}: set it to the {1} that the identity provider puts in its tokens"
     )]
     Unverified(&'static str, &'static str),
     /// The mechanism is not supported between nodes.

@@ -1,0 +1,68 @@
+//! Settings that the static configuration refers to instead of containing them: the values of `config.providers`, and the
+//! JAAS file in `KAFKA_OPTS`.
+
+use std::collections::BTreeSet;
+
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::java_options::JavaOptions;
+use klamm_cli_base::providers;
+use klamm_config::{BrokerConfig, Layers};
+use klamm_security::Mechanism;
+use klamm_security::jaas::{Entry, Module};
+use tracing::warn;
+
+const SECTION: &str = "KafkaServer";
+
+pub(super) fn resolve(layers: &mut Layers) -> anyhow::Result<()> {
+    let lists = [&mut layers.file, &mut layers.flags];
+    for warning in providers::resolve(lists, &JavaOptions::from_environment()).map_err(usage)? {
+        warn!("{warning}");
+    }
+    Ok(())
+}
+
+/// Gives each SASL mechanism without `sasl.jaas.config` its login modules from the JAAS file. A broker that has only flags
+/// does not read it: the variable may be meant for Kafka's tools in the same shell.
+///
+/// An unusable file gets a warning. If a listener needs it, its missing passwords then stop the start.
+pub(super) fn add_jaas_file(layers: &mut Layers) {
+    let java = JavaOptions::from_environment();
+    if layers.file.is_empty() || java.jaas_path().is_none() {
+        return;
+    }
+    // The caller reports an invalid configuration.
+    let Ok((config, _)) = BrokerConfig::load(layers.clone()) else { return };
+    let served = config.sasl.iter().flat_map(|(name, sasl)| sasl.mechanisms.iter().map(move |it| (name, it)));
+    let lacking = served.chain(&config.sasl_client).filter(|(_, mechanism)| mechanism.jaas.is_none());
+    let lacking: BTreeSet<_> = lacking.map(|(name, it)| (name.to_ascii_lowercase(), &it.name)).collect();
+    if config.sasl.is_empty() && config.sasl_client.is_empty() {
+        warn!("no listener uses SASL, so the JAAS file in KAFKA_OPTS has no effect");
+    }
+    if lacking.is_empty() {
+        return;
+    }
+    let Ok(sections) = java.jaas_sections().inspect_err(|why| warn!("{why}")) else { return };
+    for (listener, mechanism) in lacking {
+        let Some(entries) = sections.get(&format!("{listener}.{SECTION}")).or(sections.get(SECTION)) else {
+            warn!("the JAAS file in KAFKA_OPTS has no section {SECTION} or {listener}.{SECTION}");
+            continue;
+        };
+        let module = match Mechanism::from_name(mechanism) {
+            Some(Mechanism::Plain) => Module::Plain,
+            Some(Mechanism::Scram(_)) => Module::Scram,
+            Some(Mechanism::OAuthBearer) => Module::OAuthBearer,
+            None => continue,
+        };
+        for entry in entries {
+            if let Module::Other(class) = &entry.module {
+                warn!(listener, "{class} in the JAAS file has no effect: klamm cannot run Java classes");
+            }
+        }
+        let text: String =
+            entries.iter().filter(|entry| entry.module == module).map(Entry::to_text).collect();
+        if !text.is_empty() {
+            let key = format!("listener.name.{listener}.{}.sasl.jaas.config", mechanism.to_ascii_lowercase());
+            layers.file.push((key, text));
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Settings from variables, JAAS files and providers, for a broker and for commands.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::serving::{Said, klamm, run};
+
+const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+const PROVIDERS: &str = "org.apache.kafka.common.config.provider";
+
+/// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its folder.
+struct Container {
+    folder: TempDir,
+    child: Child,
+    address: String,
+}
+
+impl Container {
+    fn start(files: &[(&str, &str)], variables: &[(&str, &str)]) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let placed = |text: &str| text.replace('@', folder.path().to_str().unwrap());
+        for (name, text) in files {
+            std::fs::write(folder.path().join(name), placed(text)).unwrap();
+        }
+        let usual = [
+            ("KAFKA_LOG_DIRS", "@/data"),
+            ("KAFKA_LISTENERS", "OUT_SIDE://127.0.0.1:0"),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "OUT_SIDE:SASL_PLAINTEXT"),
+            ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
+        ];
+        let mut child = klamm()
+            .args(["serve", "--environment"])
+            .envs(usual.iter().chain(variables).map(|(name, value)| (name, placed(value))))
+            .stdout(Stdio::piped())
+            .stderr(std::fs::File::create(folder.path().join("log")).unwrap())
+            .spawn()
+            .unwrap();
+        let mut ready = String::new();
+        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
+        let address = ready.split_whitespace().find_map(|word| word.strip_prefix("listener="));
+        Self { address: address.unwrap_or_default().to_owned(), folder, child }
+    }
+
+    fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("log")).unwrap()
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        assert!(!self.address.is_empty(), "{}", self.log());
+        let mut command = klamm();
+        command.current_dir(self.folder.path()).args(arguments).args(["-b", &self.address]);
+        command.args(["-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=PLAIN"]);
+        command
+    }
+
+    fn as_ida(&self, password: &str, arguments: &[&str]) -> Said {
+        run(self.command(arguments).args(["-Xsasl.username=ida", &format!("-Xsasl.password={password}")]))
+    }
+
+    fn admits(&self, password: &str) -> bool {
+        self.as_ida(password, &["topics", "list"]).code == Some(0)
+    }
+}
+
+impl Drop for Container {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+const LOGIN: &str = "KAFKA_LISTENER_NAME_OUT__SIDE_PLAIN_SASL_JAAS_CONFIG";
+const JAAS_FILE: (&str, &str) = ("KAFKA_OPTS", "-Xmx1g -Djava.security.auth.login.config=@/jaas.conf");
+
+#[test]
+fn a_variable_is_properties_text_and_outdated_ones_name_their_successor() {
+    let login = format!("{PLAIN} \\\n    user_ida=\"k\\u00f6ln\";\n");
+    let broker = Container::start(&[], &[(LOGIN, &login), ("KAFKA_ADVERTISED_HOST_NAME", "kafka")]);
+    assert!(broker.admits("köln"));
+    assert!(broker.log().contains("KAFKA_ADVERTISED_LISTENERS"), "{}", broker.log());
+}
+
+#[test]
+fn a_jaas_file_serves_brokers_and_commands_unless_a_setting_overrides_it() {
+    let global = format!("KafkaServer {{ {PLAIN} user_ida=global; }};\n");
+    let all = format!(
+        "{global} out_side.KafkaServer {{ {PLAIN} user_ida=own; }}; KafkaClient {{ {PLAIN} username=ida password=own; }};"
+    );
+    assert!(Container::start(&[("jaas.conf", &global)], &[JAAS_FILE]).admits("global"));
+    let broker = Container::start(&[("jaas.conf", &all)], &[JAAS_FILE]);
+    assert!(broker.admits("own") && !broker.admits("global"));
+    let mut command = broker.command(&["topics", "list"]);
+    run(command.env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf")).well();
+    run(command.args(["-Xsasl.username=ida", "-Xsasl.password=wrong"])).failed(1);
+    let login = format!("{PLAIN} user_ida=set;");
+    let broker = Container::start(&[("jaas.conf", &all)], &[JAAS_FILE, (LOGIN, &login)]);
+    assert!(broker.admits("set") && !broker.admits("own"));
+    let broken =
+        Container::start(&[("jaas.conf", "KafkaServer { x required user_ida=hunter2 };")], &[JAAS_FILE]);
+    let said = broken.log();
+    assert!(broken.address.is_empty() && said.contains("semicolon") && !said.contains("hunter2"), "{said}");
+}
+
+#[test]
+fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
+    let client = format!(
+        "config.providers=file\nconfig.providers.file.class={PROVIDERS}.FileConfigProvider\nsasl.username=ida\n\
+        sasl.password=${{file:@/words:ida}}"
+    );
+    let (login, class) =
+        (format!("{PLAIN} user_ida=\"${{dir:@:word}}\";"), format!("{PROVIDERS}.DirectoryConfigProvider"));
+    let variables =
+        [("KAFKA_CONFIG_PROVIDERS", "dir"), ("KAFKA_CONFIG_PROVIDERS_DIR_CLASS", &class), (LOGIN, &login)];
+    let broker =
+        Container::start(&[("word", "sesame"), ("words", "ida=sesame"), ("client", &client)], &variables);
+    run(&mut broker.command(&["topics", "list", "-F", "client"])).well();
+
+    let reference = format!("${{dir:{}:word}}", broker.folder.path().display());
+    let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);
+    set(&format!("sasl.kerberos.service.name={reference}")).well();
+    let shown = broker.as_ida("sesame", &["configs", "get", "broker:1"]).well();
+    assert!(shown.contains(&reference) && !shown.contains("sesame"), "{shown}");
+    assert!(!set(&format!("log.retention.ms={reference}")).err.contains("sesame"));
+    set("config.providers=file").failed(1);
+
+    let unresolved = Container::start(&[], &variables);
+    assert!(
+        unresolved.address.is_empty() && unresolved.log().contains("cannot resolve"),
+        "{}",
+        unresolved.log()
+    );
+}
+
+#[test]
+fn keys_of_unused_mechanisms_can_be_set_at_run_time_but_none_that_would_be_ignored() {
+    let broker = Container::start(&[], &[(LOGIN, &format!("{PLAIN} user_ida=sesame;"))]);
+    let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);
+    set("sasl.kerberos.min.time.before.relogin=1000").well();
+    set("listener.name.out_side.gssapi.sasl.login.refresh.buffer.seconds=10").well();
+    for setting in [
+        "sasl.enabled.mechanisms=SCRAM-SHA-512",
+        "listener.name.out_side.plain.sasl.jaas.config=x required;",
+        "listener.name.out_side.ssl.client.auth=required",
+    ] {
+        set(setting).failed(1);
+    }
+}
