@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
-use klamm_storage::disk::{LockError, Reservation};
+use klamm_storage::disk::{LockError, OnClaim, Reservation};
 use klamm_storage::{DirectoryError, RealDisk};
 use klamm_types::{Clock, SystemClock, task};
 use tokio::net::{UnixListener, UnixStream};
@@ -82,7 +82,7 @@ impl LockHolder {
     async fn start(options: NodeOptions, role: Role) -> Result<(RunningNode, Self), StartError> {
         let (incoming, requests) = unbounded_channel();
         let acceptor = Acceptor { role: role.clone(), incoming, runtime: Handle::current() };
-        let disk = RealDisk::observed_by(Arc::new(move |dir| match acceptor.listen(dir) {
+        let on_claim: Arc<OnClaim> = Arc::new(move |dir| match acceptor.listen(dir) {
             Ok(listening) => Some(Box::new(listening)),
             Err(error) => {
                 debug!(
@@ -91,7 +91,9 @@ impl LockHolder {
                 );
                 None
             }
-        }));
+        });
+        // A command syncs everything before it exits, so its writes might as well start now.
+        let disk = RealDisk::observed_by(on_claim, role == Role::Command);
         let node = RunningNode::start(NodeOptions { disk, ..options }).await?;
         Ok((node, Self { role, requests, releases: Vec::new() }))
     }
