@@ -143,6 +143,7 @@ impl BatchBuilder {
     }
 
     /// Appends a record at `offset_delta`, which must exceed the previous one. This leaves gaps, as compaction does.
+    #[inline]
     pub fn append_at<'h>(
         &mut self,
         offset_delta: i32,
@@ -221,6 +222,7 @@ impl BatchBuilder {
     }
 
     /// An upper bound for the size of a record, excluding its headers.
+    #[inline]
     #[must_use]
     pub fn record_size_max(key: Option<&[u8]>, value: Option<&[u8]>) -> usize {
         const OVERHEAD_MAX: usize = 5 + 1 + 10 + 5 + 5;
@@ -268,6 +270,19 @@ impl BatchBuilder {
         Ok(())
     }
 
+    /// [`BatchBuilder::build_into`] with `compressor` in place of the builder's own, so that many builders can share
+    /// the state of one.
+    pub fn build_compressed(
+        &mut self,
+        compressor: &mut Compressor,
+        out: &mut Vec<u8>,
+    ) -> Result<(), BatchError> {
+        std::mem::swap(&mut self.compressor, compressor);
+        let built = self.build_into(out);
+        std::mem::swap(&mut self.compressor, compressor);
+        built
+    }
+
     /// Drops the records, and keeps settings and buffers.
     pub fn clear(&mut self) {
         self.plain.truncate(BATCH_HEADER_SIZE);
@@ -303,10 +318,12 @@ impl BatchBuilder {
     }
 }
 
+#[inline]
 fn nullable_size(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varlong_size(bytes.len() as i64) + bytes.len())
 }
 
+#[inline]
 fn put_nullable(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
     match bytes {
         Some(bytes) => {

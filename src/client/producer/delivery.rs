@@ -25,6 +25,7 @@ pub struct Tags {
 }
 
 impl Tags {
+    #[inline]
     pub(super) fn push(&mut self, tag: u64) {
         match self.runs.last_mut() {
             Some(run) if run.first + u64::from(run.count) == tag => run.count += 1,

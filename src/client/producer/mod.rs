@@ -7,6 +7,7 @@
 //! [`Producer::send_open`].
 
 mod budget;
+mod compression;
 mod delivery;
 mod error_codes;
 mod pool;
@@ -21,9 +22,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use budget::Budget;
+use compression::CompressionStage;
 pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, Tags};
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
-use klamm_types::{random, task};
+use klamm_types::{BrokerId, random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
 use sender::{Event, FlushResult, Sender};
@@ -42,10 +44,9 @@ use crate::partitioner::PartitionChooser;
 pub struct Producer {
     cluster: Cluster,
     options: ProducerOptions,
-    rules: Rules,
     pool: Pool,
     budget: Arc<Budget>,
-    events: mpsc::UnboundedSender<Event>,
+    events: CompressionStage,
     topics: Vec<Topic>,
     by_name: HashMap<String, TopicHandle>,
     queues: usize,
@@ -132,10 +133,9 @@ impl Producer {
             record_bytes_max: options.request_bytes_max,
             cluster,
             options,
-            rules,
+            events: CompressionStage::new(&rules, pool.clone(), events),
             pool,
             budget,
-            events,
             topics: Vec::new(),
             by_name: HashMap::new(),
             queues: 0,
@@ -154,6 +154,11 @@ impl Producer {
     /// Calls `report` once each time records have to wait for a leaderless partition.
     pub fn report_waits(&mut self, report: fn(&ClientError)) {
         self.send_event(Event::ReportWaits(report));
+    }
+
+    /// Calls `report` once, when a broker has throttled the producer for a noticeable time.
+    pub fn report_throttling(&mut self, report: fn(BrokerId)) {
+        self.send_event(Event::ReportThrottling(report));
     }
 
     /// Sends records larger than `max.request.size` in their own requests, leaving the limit to the broker.
@@ -222,6 +227,7 @@ impl Producer {
 
     /// Appends a record to its partition's batch. `tag` is returned in the [`Delivery`]. An error affects only this
     /// record.
+    #[inline]
     pub fn append(
         &mut self,
         topic: TopicHandle,
@@ -254,7 +260,7 @@ impl Producer {
         }
         let open = &mut self.topics[topic.0].open[partition];
         let open = open.get_or_insert_with(|| OpenBatch {
-            builder: self.pool.builder(self.rules.compression),
+            builder: self.pool.builder(),
             tags: Tags::default(),
             created_at: self.cluster.clock().elapsed(),
         });
@@ -277,6 +283,7 @@ impl Producer {
     }
 
     /// Whether `buffer.memory` has capacity left.
+    #[inline]
     #[must_use]
     pub fn has_capacity(&self) -> bool {
         self.budget.has_capacity(self.open_bytes)
@@ -303,6 +310,7 @@ impl Producer {
         is_done.await.unwrap_or_default()
     }
 
+    #[inline]
     fn is_full(&self, topic: TopicHandle, partition: usize, size: usize) -> bool {
         let Some(open) = &self.topics[topic.0].open[partition] else { return false };
         let size_max = self.options.batch_bytes.min(self.options.request_bytes_max);
@@ -351,9 +359,8 @@ impl Producer {
         self.send_event(Event::Sealed { queue, batch });
     }
 
-    /// The send cannot fail, because the sender outlives its producer.
     fn send_event(&self, event: Event) {
-        let _ = self.events.send(event);
+        self.events.submit(event);
     }
 }
 
@@ -365,6 +372,7 @@ fn header_size(header: &HeaderRef<'_>) -> usize {
 
 impl Topic {
     /// The index of the record's partition.
+    #[inline]
     fn choose(&mut self, record: &NewRecord<'_>) -> Result<usize, AppendError> {
         let count = self.open.len();
         match record.partition {

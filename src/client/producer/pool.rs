@@ -17,7 +17,6 @@ const KEPT_BYTES_MAX: usize = 4 << 20;
 #[derive(Debug, Default, Clone)]
 pub(super) struct Pool {
     buffers: Arc<Mutex<Vec<Vec<u8>>>>,
-    /// All builders belong to one producer, so they have the same codec.
     #[allow(clippy::vec_box, reason = "builders are moved between threads in their boxes")]
     builders: Arc<Mutex<Vec<Box<BatchBuilder>>>>,
 }
@@ -32,9 +31,10 @@ impl Pool {
         Bytes::from_owner(Pooled { buffer, pool: self.clone() })
     }
 
-    pub(super) fn builder(&self, compression: Compression) -> Box<BatchBuilder> {
+    /// An empty builder without a codec.
+    pub(super) fn builder(&self) -> Box<BatchBuilder> {
         let used = self.builders.lock().pop();
-        used.unwrap_or_else(|| Box::new(BatchBuilder::new(compression)))
+        used.unwrap_or_else(|| Box::new(BatchBuilder::new(Compression::NONE)))
     }
 
     pub(super) fn put_builder(&self, builder: Box<BatchBuilder>) {

@@ -72,6 +72,10 @@ pub(super) struct Batch {
 #[derive(Debug)]
 pub(super) enum Content {
     Records(Box<BatchBuilder>),
+    /// A whole batch without its producer id and sequence number.
+    Compressed(Vec<u8>),
+    /// The codec failed.
+    Failed(BatchError),
     Built(Bytes),
 }
 
@@ -80,7 +84,7 @@ impl Batch {
     pub(super) fn bytes(&self) -> Bytes {
         match &self.content {
             Content::Built(bytes) => bytes.clone(),
-            Content::Records(_) => Bytes::new(),
+            Content::Records(_) | Content::Compressed(_) | Content::Failed(_) => Bytes::new(),
         }
     }
 }
@@ -136,6 +140,8 @@ pub(super) struct Queue {
     is_recovering: bool,
     failures: u32,
     retry_at: Duration,
+    /// The delivery timeout of older batches runs from this time.
+    timed_from: Duration,
 }
 
 impl Queue {
@@ -150,6 +156,7 @@ impl Queue {
             is_recovering: false,
             failures: 0,
             retry_at: Duration::ZERO,
+            timed_from: Duration::ZERO,
         }
     }
 
@@ -315,8 +322,7 @@ impl Queue {
 
     /// Removes the first batch if it has timed out. Only the first can expire, which preserves order.
     pub(super) fn expire(&mut self, now: Duration, timeout: Duration) -> Option<Batch> {
-        let front = self.waiting.front()?;
-        if front.created_at + timeout > now || !self.in_flight.is_empty() {
+        if self.expires_at(timeout)? > now {
             return None;
         }
         let batch = self.waiting.pop_front()?;
@@ -327,7 +333,15 @@ impl Queue {
     }
 
     pub(super) fn expires_at(&self, timeout: Duration) -> Option<Duration> {
-        self.waiting.front().filter(|_| self.in_flight.is_empty()).map(|batch| batch.created_at + timeout)
+        let front = self.waiting.front().filter(|_| self.in_flight.is_empty())?;
+        Some(front.created_at.max(self.timed_from) + timeout)
+    }
+
+    /// Restarts the delivery timeout at `time` for batches that only wait for their turn.
+    pub(super) fn restart_timeout(&mut self, time: Duration) {
+        if self.failures == 0 {
+            self.timed_from = self.timed_from.max(time);
+        }
     }
 
     /// Removes all waiting batches, so that they can be failed.
@@ -403,6 +417,11 @@ fn build(
             builder.set_producer(producer);
             builder.build_with(pool.take()).map(|bytes| pool.share(bytes))
         }
+        Content::Compressed(bytes) => {
+            assign_producer(bytes, producer);
+            Ok(pool.share(std::mem::take(bytes)))
+        }
+        Content::Failed(error) => Err(error.clone()),
         Content::Built(bytes) if is_numbered || producer == ProducerState::NONE => Ok(bytes.clone()),
         Content::Built(bytes) => {
             let mut copy = pool.take();

@@ -89,6 +89,7 @@ struct Model {
     largest_batch: usize,
     /// The `socket.request.max.bytes` that it reports.
     largest_request: usize,
+    throttle_time_ms: i32,
     acks: Vec<i16>,
 }
 
@@ -103,6 +104,7 @@ impl Model {
             next_producer: 100,
             largest_batch: 8_000,
             largest_request: 1 << 20,
+            throttle_time_ms: 0,
             acks: Vec::new(),
         }))
     }
@@ -187,7 +189,8 @@ impl Model {
         }
         let topic =
             TopicProduceResponse { topic_id: TOPIC_ID, partition_responses: answers, ..Default::default() };
-        asked.answer(&ProduceResponse { responses: vec![topic], ..Default::default() })
+        let throttle_time_ms = self.throttle_time_ms;
+        asked.answer(&ProduceResponse { responses: vec![topic], throttle_time_ms, ..Default::default() })
     }
 }
 
@@ -305,6 +308,35 @@ async fn jepsen_an_idempotent_producer_loses_doubles_and_reorders_nothing_whatev
         let reported = produce(&model, options(), 2_000).await;
         check(seed, &model.lock(), &reported, 2_000);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batches_that_are_compressed_in_parallel_are_neither_lost_doubled_nor_reordered() {
+    for (seed, codec) in (1..=20).zip(klamm_record::Codec::ALL.into_iter().cycle()) {
+        let model = Model::new(seed, 10 * seed, 3);
+        let reported = produce(&model, ProducerOptions { codec, ..options() }, 1_000).await;
+        check(seed, &model.lock(), &reported, 1_000);
+    }
+}
+
+#[tokio::test]
+async fn a_throttled_producer_takes_less_than_its_buffer() {
+    let model = Model::new(5, 0, 1);
+    model.lock().throttle_time_ms = 3_600_000;
+    let (mut producer, mut deliveries) = Producer::start(connect(&model).await, options()).unwrap();
+    let topic = producer.open_topic("t").await.unwrap();
+    let record = NewRecord { value: Some(&[0; 1_000]), ..Default::default() };
+    producer.append(topic, record, &[], 0).unwrap();
+    producer.flush().await;
+    assert!(deliveries.recv().await.unwrap().outcome.is_ok());
+    let mut tag = 0;
+    while producer.has_capacity() {
+        tag += 1;
+        producer.append(topic, record, &[], tag).unwrap();
+        tokio::task::yield_now().await;
+    }
+    assert!((900..1_100).contains(&tag), "{tag}");
+    assert_eq!(model.lock().acks.len(), 1, "nothing is sent during the throttle time");
 }
 
 #[tokio::test]

@@ -1,6 +1,8 @@
 //! Compresses the records of a batch in the formats that the Java client reads. The LZ4 and Snappy framing is identical
 //! to Java's.
 
+use std::io::Cursor;
+
 use bytes::Bytes;
 use flate2::{Compress, Compression as DeflateLevel, Crc, FlushCompress, Status};
 use lz4_flex::block::{CompressTable, compress_into_with_table, get_maximum_output_size};
@@ -143,10 +145,10 @@ fn write_zstd(
     out: &mut Vec<u8>,
 ) -> Result<(), BatchError> {
     let context = context.ok_or_else(|| Codec::Zstd.corrupt("out of memory"))?;
-    let at = out.len();
-    out.resize(at + compress_bound(input.len()), 0);
-    let size =
-        context.compress2(&mut out[at..], input).map_err(|code| Codec::Zstd.corrupt(get_error_name(code)))?;
-    out.truncate(at + size);
+    let at = out.len() as u64;
+    out.reserve(compress_bound(input.len()));
+    let mut end = Cursor::new(out);
+    end.set_position(at);
+    context.compress2(&mut end, input).map_err(|code| Codec::Zstd.corrupt(get_error_name(code)))?;
     Ok(())
 }

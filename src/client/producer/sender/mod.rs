@@ -9,6 +9,7 @@ mod producer_id;
 mod request_limit;
 mod responses;
 mod routes;
+mod throttle;
 mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -20,9 +21,10 @@ use klamm_net::outgoing::{Connection, Pending, Written};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::ProduceResponse;
 use klamm_protocol::{ErrorCode, Records};
-use klamm_types::{BrokerId, Uuid, task};
+use klamm_types::{BrokerId, Uuid, duration_of_ms, task};
 use leaderless::Leaderless;
 use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
+use throttle::{ResumesAt, Throttling, resumed};
 use tokio::sync::{mpsc, oneshot, watch};
 pub(super) use transaction::FlushResult;
 use transaction::Transaction;
@@ -91,6 +93,7 @@ pub(super) enum Event {
     },
     HaltOnFatalError,
     ReportWaits(fn(&ClientError)),
+    ReportThrottling(fn(BrokerId)),
 }
 
 pub(super) struct Sender {
@@ -113,6 +116,7 @@ pub(super) struct Sender {
     halt: Halt,
     /// Called when records have to wait for a leader.
     report_wait: fn(&ClientError),
+    throttling: Throttling,
     flushes: Vec<oneshot::Sender<FlushResult>>,
     /// When the queues were last checked. Anything due before then needs no timer.
     checked_at: Duration,
@@ -149,9 +153,10 @@ struct BrokerState {
     is_connecting: bool,
     limit: RequestLimit,
     in_flight: usize,
-    /// Resolves when the latest pending response has been forwarded. Each response waits for the previous one, so that
-    /// a partition's batches are reported in order.
-    newest: Option<oneshot::Receiver<()>>,
+    /// Set when the latest pending response has been forwarded. Each response waits for the previous one, so that a
+    /// partition's batches are reported in order.
+    newest: Option<ResumesAt>,
+    throttled_until: Duration,
 }
 
 enum ProducerIdState {
@@ -190,6 +195,7 @@ impl Sender {
             transaction: None,
             halt: Halt::Never,
             report_wait: |_| (),
+            throttling: Throttling::default(),
             flushes: Vec::new(),
             checked_at: Duration::ZERO,
         }
@@ -230,6 +236,8 @@ impl Sender {
             Event::Opened { topic, newest } => self.open(&topic, newest),
             Event::PartitionsAdded { topic, metadata } => self.grow(topic, &metadata),
             Event::Sealed { queue, batch } => {
+                let throttled_until = self.throttled_until(queue);
+                self.routes[queue].queue.restart_timeout(throttled_until);
                 self.routes[queue].queue.push(batch);
                 self.active.insert(queue);
             }
@@ -244,6 +252,7 @@ impl Sender {
             Event::LimitReceived { broker, limit } => self.brokers.entry(broker).or_default().limit = limit,
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
             Event::ReportWaits(report) => self.report_wait = report,
+            Event::ReportThrottling(report) => self.throttling.report = Some(report),
         }
     }
 
@@ -317,7 +326,7 @@ impl Sender {
     /// Sends requests to one broker until its in-flight limit is reached or no batch is ready.
     fn send_to(&mut self, broker: BrokerId, mut queues: Vec<usize>, now: Duration) {
         let broker_state = self.brokers.entry(broker).or_default();
-        if broker_state.limit == RequestLimit::Requesting {
+        if broker_state.limit == RequestLimit::Requesting || broker_state.throttled_until > now {
             return;
         }
         let Some(connection) = broker_state.connection.clone().filter(|c| c.broken().is_none()) else {
@@ -407,22 +416,25 @@ impl Sender {
             Ok(waiting) => waiting,
             Err(error) => return self.on_response(broker, &sent, Err(error.into())),
         };
-        let (is_handled, handled) = oneshot::channel::<()>();
+        let (resumes_at, handled) = watch::channel(None);
         let before = broker_state.newest.replace(handled);
         let Some(events) = self.events.upgrade() else { return };
         let (cluster, connection) = (self.cluster.clone(), connection.clone());
         task::spawn(async move {
             let answer = match waiting {
                 Started::Response(pending) => {
-                    cluster.await_response((broker, &connection), pending.answer()).await
+                    let start = before.clone().map(|before| resumed(before, Arc::clone(cluster.clock())));
+                    cluster.await_response((broker, &connection), pending.answer_timed_from(start)).await
                 }
                 Started::NoResponse(written) => written.done().await.map(|()| ProduceResponse::default()),
             };
-            if let Some(before) = before {
-                let _ = before.await;
+            let throttle_time = duration_of_ms(answer.as_ref().map_or(0, |answer| answer.throttle_time_ms));
+            let mut resumes = Some(cluster.clock().elapsed() + throttle_time);
+            if let Some(mut before) = before {
+                resumes = resumes.max(before.wait_for(Option::is_some).await.ok().and_then(|at| *at));
             }
             let _ = events.send(Event::Response { broker, sent, answer: answer.map_err(ClientError::from) });
-            drop(is_handled);
+            resumes_at.send_replace(resumes);
         });
     }
 
@@ -472,11 +484,11 @@ impl Sender {
     /// The next timer deadline.
     fn wake_at(&self) -> Option<Duration> {
         let now = self.checked_at;
-        let routes = self.active.iter().map(|&queue| &self.routes[queue]);
         let mut wakes: Vec<Duration> = Vec::new();
-        for route in routes {
+        for &queue in &self.active {
+            let route = &self.routes[queue];
             wakes.extend(route.queue.expires_at(self.options.delivery_timeout));
-            let send_at = route.queue.send_at(&self.rules);
+            let send_at = route.queue.send_at(&self.rules).map(|at| at.max(self.throttled_until(queue)));
             match route.leader {
                 // A batch that is already due is waiting for a response or a connection, which are events.
                 Some(_) => wakes.extend(send_at.filter(|&at| at > now)),

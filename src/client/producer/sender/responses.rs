@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
 use super::super::error_codes::{DISK_FULL, classify, is_disk_full, is_stale_metadata};
@@ -28,6 +28,7 @@ impl Sender {
         if let Some(broker_state) = self.brokers.get_mut(&broker) {
             broker_state.in_flight -= 1;
         }
+        let throttle_time = answer.as_ref().ok().map(|response| duration_of_ms(response.throttle_time_ms));
         match answer {
             Ok(_) if self.options.acks == Acks::None => {
                 for &(queue, id) in sent {
@@ -66,6 +67,9 @@ impl Sender {
                     self.fail(queue, id, DeliveryCause::Client(error.clone()), !error.is_before_sending());
                 }
             }
+        }
+        if let Some(time) = throttle_time {
+            self.throttle(broker, time);
         }
     }
 

@@ -423,6 +423,16 @@ impl Producer {
         transactions.end(false).await
     }
 
+    /// Begins the current transaction again, which must still be empty, after renewing the transactional id. A
+    /// coordinator forgets an id that is unused for `transactional.id.expiration.ms`. Unlike [`Producer::take_over`],
+    /// this fails with [`TransactionError::Fenced`] if another producer has taken the id.
+    pub async fn renew(&mut self) -> Result<(), TransactionError> {
+        if let Some(transactions) = &mut self.transactions {
+            transactions.is_stale = true;
+        }
+        self.begin().await
+    }
+
     /// Forgets the producer id, so that the next transaction fences whichever producer has the transactional id.
     pub fn take_over(&mut self) {
         if let Some(transactions) = &mut self.transactions {

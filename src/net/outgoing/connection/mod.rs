@@ -322,7 +322,7 @@ impl Connection {
         version: i16,
     ) -> ResponseFrame {
         let asked = self.start_any(api, request, version, self.shared.options.request_timeout)?;
-        asked.frame().await
+        asked.frame(None).await
     }
 
     /// Queues `request` without waiting. Requests are sent in the order of these calls.
@@ -369,7 +369,7 @@ impl Connection {
         loop {
             let timeout = self.shared.options.connect_timeout;
             let pending = self.start(&request, version, timeout)?;
-            let frame = pending.asked.frame().await?;
+            let frame = pending.asked.frame(None).await?;
             let (code, response) = self.decode_api_versions(&frame, version)?;
             if code == ErrorCode::UnsupportedVersion && version > 0 {
                 let theirs = ApiVersions::new(&response).range(ApiKey::ApiVersions);
@@ -421,20 +421,33 @@ impl<R: Request> Pending<R> {
 
     /// Waits for the response. A timeout breaks the connection, because later responses would queue behind this one.
     pub async fn answer(self) -> Result<R::Response, ConnectionError> {
+        self.answer_timed_from(None).await
+    }
+
+    /// Like [`Pending::answer`], but the timeout starts only when `start` resolves.
+    pub async fn answer_timed_from(
+        self,
+        start: Option<Boxed<'static, ()>>,
+    ) -> Result<R::Response, ConnectionError> {
         let (peer, version) = (Arc::clone(&self.asked.shared.peer), self.version());
-        let frame = self.asked.frame().await?;
+        let frame = self.asked.frame(start).await?;
         decode::<R>(&peer, frame, version)
     }
 }
 
 impl InFlight {
-    fn frame(self) -> Boxed<'static, ResponseFrame> {
+    fn frame(self, start: Option<Boxed<'static, ()>>) -> Boxed<'static, ResponseFrame> {
         Box::pin(async move {
-            let clock = &self.shared.options.clock;
+            let timer = async {
+                if let Some(start) = start {
+                    start.await;
+                }
+                self.shared.options.clock.wait(self.timeout).await;
+            };
             tokio::select! {
                 biased;
                 answer = self.receiver => answer.unwrap_or_else(|_| Err(self.shared.gone())),
-                () = clock.wait(self.timeout) => {
+                () = timer => {
                     let late = ConnectionError::TimedOut {
                         peer: Arc::clone(&self.shared.peer),
                         api: self.api,
