@@ -1,4 +1,4 @@
-//! Detects byte-order marks, UTF-16, and compressed or binary files from the first bytes of an input.
+//! Detects byte-order marks, UTF-16 and binary files from the first bytes of an input.
 //!
 //! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
@@ -6,16 +6,6 @@ use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
 
 /// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
-
-/// The signature, the name and the decompression command of each compression format.
-const COMPRESSED: [(&[u8], &str, &str); 6] = [
-    (b"\x1f\x8b", "gzip", "zcat"),
-    (b"\x28\xb5\x2f\xfd", "zstd", "zstdcat"),
-    (b"\xfd7zXZ\0", "xz", "xzcat"),
-    (b"\x04\x22\x4d\x18", "lz4", "lz4cat"),
-    (b"PK\x03\x04", "zip", "unzip -p"),
-    (b"BZh", "bzip2", "bzcat"),
-];
 
 /// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
@@ -38,17 +28,6 @@ fn has_wide_line_ends(head: &[u8]) -> bool {
 
 /// A warning for input that is clearly not text.
 pub(super) fn not_text(name: &str, head: &[u8]) -> Option<String> {
-    // Text can also begin with "BZh", so check the block header too.
-    let is_bzip2 = head.get(4..).is_some_and(|rest| rest.starts_with(b"1AY&SY"));
-    let is_it = |(signature, format, _): &&(&[u8], &str, &str)| {
-        head.starts_with(signature) && (*format != "bzip2" || is_bzip2)
-    };
-    if let Some((_, format, command)) = COMPRESSED.iter().find(is_it) {
-        return Some(format!(
-            "{name} is compressed with {format} but is being split into lines without decompression; use '{command} \
-             FILE | klamm produce …' to send its lines, or -D '' to send the file as one record"
-        ));
-    }
     let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
     let is_garbled =
         std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
@@ -89,6 +68,5 @@ mod tests {
         for text in [&b"BZh is a name\n"[..], b"K\xf6ln\r\n", b"\x1b[1ma\x1b[0m\n", b"a\x01b\x01c\n", b""] {
             assert_eq!(not_text("in", text), None, "{text:?}");
         }
-        assert!(not_text("in", b"BZh91AY&SY").unwrap().contains("bzcat"));
     }
 }

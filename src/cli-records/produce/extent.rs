@@ -38,6 +38,11 @@ impl Extent {
         self.last_uncertain = self.last_uncertain.max(last.filter(|_| maybe_written));
     }
 
+    /// The last acknowledged record.
+    pub(super) fn last_written(&self) -> Option<u64> {
+        self.ends.values().max().copied()
+    }
+
     /// Returns a summary such as `written up to line 7 of stdin`, and any detail lines. `unit` is `line` or `record`.
     pub(super) fn describe(&mut self, inputs: &InputNames, unit: &str) -> (String, Vec<String>) {
         self.missing.sort_unstable_by_key(|range| range.start);

@@ -1,35 +1,35 @@
 //! The input loop of `produce`. One thread reads, parses and appends records, and handles delivery reports, idle input
 //! and signals between blocks.
 
-use std::borrow::Cow;
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use indicatif::ProgressBar;
-use klamm_cli_base::exit::{Exit, Signals};
-use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::input::{Splitter, Take};
-use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::Encoder;
 use klamm_cli_base::text_file::ByteOrderMark;
-use klamm_client::{AppendError, Cluster, Delivery, NewRecord, Producer, ProducerOptions, TopicHandle};
-use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
+use klamm_client::{Cluster, Delivery, Producer, ProducerOptions, TopicHandle};
 use klamm_types::Clock;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc};
+use tokio::sync::mpsc;
 
-use super::delay::Due;
+use super::decompress::check_format;
 use super::encoding::{HEAD_BYTES, not_text, reject_utf16, returns_only};
+use super::fields::Fields;
+use super::interrupt::Interrupt;
 use super::oversize::SizeLimit;
+use super::rate::{Pace, Rate};
+use super::record::Fixed;
 use super::report::Reporter;
+use super::signatures::Compressed;
 use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
 use super::waker::Waker;
@@ -45,6 +45,9 @@ pub(super) struct Feed {
     /// The topic of all records; `None` uses each record's own.
     pub(super) topic: Option<String>,
     pub(super) fixed: Fixed,
+    pub(super) fields: Fields,
+    pub(super) rate: Option<Rate>,
+    pub(super) decompresses: bool,
     pub(super) is_report: bool,
     pub(super) is_json: bool,
     pub(super) is_tee: bool,
@@ -58,77 +61,19 @@ pub(super) struct Feed {
     pub(super) encoders: (Option<Encoder>, Option<Encoder>),
 }
 
-/// Record fields that are set on the command line.
-pub(super) struct Fixed {
-    pub(super) key: Option<Vec<u8>>,
-    pub(super) partition: Option<i32>,
-    pub(super) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
-    pub(super) timestamp_ms: Option<i64>,
-    pub(super) due: Option<Due>,
-    pub(super) keeps_partition: bool,
-}
-
-/// Counts signals: the first ends the input, the second ends the wait for acknowledgements.
-#[derive(Default)]
-pub(super) struct Interrupt {
-    count: AtomicUsize,
-    /// Stop reading, but commit what has been read.
-    ends_input: AtomicBool,
-    notify: Notify,
-}
-
-impl Interrupt {
-    /// Handles SIGINT. With transactions it also handles SIGTERM and SIGHUP, because a transaction left open would
-    /// block `read_committed` consumers until it times out. With `--commit-every`, a graceful stop commits the last
-    /// part.
-    fn listen(runtime: &Runtime, waker: &Arc<Waker>, commits: Option<TransactionOptions>) -> Arc<Self> {
-        let interrupt = Arc::<Self>::default();
-        let (listening, waker) = (Arc::clone(&interrupt), Arc::clone(waker));
-        runtime.spawn(async move {
-            let signals = if commits.is_some() { Signals::all() } else { Signals::interrupts() };
-            let Ok(mut signals) = signals else { return };
-            let has_parts = commits.is_some_and(|commits| commits.every.is_some());
-            loop {
-                let is_graceful = signals.next().await == Exit::Done && has_parts;
-                if !is_graceful || listening.ends_input.swap(true, Ordering::Relaxed) {
-                    listening.count.fetch_add(1, Ordering::Relaxed);
-                }
-                listening.notify.notify_one();
-                waker.wake();
-            }
-        });
-        interrupt
-    }
-
-    pub(super) fn is_set(&self) -> bool {
-        self.count.load(Ordering::Relaxed) > 0
-    }
-
-    /// Whether to stop reading.
-    fn ends_input(&self) -> bool {
-        self.is_set() || self.ends_input.load(Ordering::Relaxed)
-    }
-
-    /// Resolves once `count` signals have been received.
-    pub(super) async fn reached(&self, count: usize) {
-        while self.count.load(Ordering::Relaxed) < count {
-            self.notify.notified().await;
-        }
-    }
-}
-
 /// The state of a running [`Feed`].
 pub(super) struct Run<'a> {
     pub(super) feed: &'a Feed,
     pub(super) runtime: &'a Runtime,
     pub(super) clock: Arc<dyn Clock>,
-    linger: Duration,
+    pub(super) linger: Duration,
+    pub(super) pace: Option<Pace>,
     pub(super) limit: SizeLimit,
     pub(super) cluster: Cluster,
     pub(super) transactional_id: Option<String>,
     pub(super) producer: Producer,
     deliveries: std::sync::mpsc::Receiver<Delivery>,
-    waker: Arc<Waker>,
+    pub(super) waker: Arc<Waker>,
     pub(super) reporter: Reporter,
     pub(super) interrupt: Arc<Interrupt>,
     pub(super) output: &'a mut Output,
@@ -136,16 +81,16 @@ pub(super) struct Run<'a> {
     pub(super) topic: Option<TopicHandle>,
     /// The number of records, blank lines and errors so far. It tags each record with its position in the input.
     pub(super) tag: u64,
-    sent: u64,
+    pub(super) sent: u64,
     not_sent: u64,
     /// The number of records that end in `\r`.
-    returns: u64,
+    pub(super) returns: u64,
     /// Whether the current input has been reported as not being lines of text.
     is_no_lines: bool,
-    has_warned_of_seconds: bool,
+    pub(super) has_warned_of_seconds: bool,
     /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
-    blank_lines: Option<(Range<u64>, String)>,
-    now_ms: i64,
+    pub(super) blank_lines: Option<(Range<u64>, String)>,
+    pub(super) now_ms: i64,
     pub(super) open: TransactionState,
 }
 
@@ -165,6 +110,11 @@ impl Feed {
         let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
         producer.halt_on_fatal_error();
         producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
+        producer.report_throttling(|broker| {
+            warn_directly(format_args!(
+                "broker {broker} is throttling this client because of a quota; sending more slowly"
+            ));
+        });
         if limit.follows_topic {
             producer.send_any_size();
         }
@@ -176,6 +126,7 @@ impl Feed {
             runtime,
             clock,
             linger: options.linger,
+            pace: self.rate.map(Pace::new),
             limit,
             transactional_id: options.transactional_id,
             producer,
@@ -198,19 +149,12 @@ impl Feed {
         };
         let outcome = run.all_inputs();
         let outcome = run.conclude(outcome);
-        // Records read before an error are still sent.
-        let flushed = run.flush();
-        run.warn_of_carriage_returns();
-        run.reporter.conclude(run.output);
-        run.advise_on_size();
-        outcome?;
-        flushed?;
-        // A signal that arrived after the last commit has no effect.
-        let is_committed = self.commits.is_some() && !run.open.is_open();
-        Ok(match (run.interrupt.is_set() && !is_committed, run.reporter.failed > 0) {
-            (true, _) => Exit::Interrupted,
-            (false, failed) => Exit::failed_if(failed),
-        })
+        run.finish(outcome)
+    }
+
+    /// Whether keys or values must be JSON, so that a blank line cannot be a record.
+    pub(super) fn reads_json_values(&self) -> bool {
+        !self.fields.is_empty() || self.encoders.0.is_some() || self.encoders.1.is_some()
     }
 }
 
@@ -228,44 +172,80 @@ async fn forward_deliveries(
     }
 }
 
-/// Serializes a key or value with its schema, if there is one.
-fn encode<'a>(encoder: Option<&Encoder>, text: Option<&'a [u8]>) -> Result<Option<Cow<'a, [u8]>>, String> {
-    Ok(match (encoder, text) {
-        (Some(encoder), Some(text)) => Some(encoder.encode(text)?.into()),
-        (_, text) => text.map(Into::into),
-    })
-}
-
 impl Run<'_> {
+    /// Waits for the acknowledgements and prints the summary.
+    fn finish(&mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
+        // Records read before an error are still sent.
+        let flushed = self.flush();
+        self.warn_of_carriage_returns();
+        self.reporter.conclude(self.output);
+        self.advise_on_size();
+        // An aborted transaction has its own report, and a signal after the last commit has no effect.
+        if self.interrupt.is_set() && self.feed.commits.is_none() {
+            self.reporter.report_interrupt(self.unacknowledged(), self.output);
+        }
+        outcome?;
+        flushed?;
+        let is_committed = self.feed.commits.is_some() && !self.open.is_open();
+        Ok(match (self.interrupt.is_set() && !is_committed, self.reporter.failed > 0) {
+            (true, _) => Exit::Interrupted,
+            (false, failed) => Exit::failed_if(failed),
+        })
+    }
+
     fn all_inputs(&mut self) -> anyhow::Result<()> {
         let stdin = [PathBuf::from("-")];
         let files = if self.feed.files.is_empty() { &stdin[..] } else { &self.feed.files };
-        // Detect missing and UTF-16 files before creating a topic or sending anything.
+        // Detect missing and unreadable files before creating a topic or sending anything.
         let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
-        if self.feed.splitter.reads_text() {
-            sources.iter().try_for_each(|source| reject_utf16(&source.name, &source.peek()?))?;
-        }
+        sources.iter().try_for_each(|source| self.check_head(source))?;
+        self.announce_terminal(&sources[0]);
         // With `--json`, create the topic only once a valid record arrives, so that invalid input creates nothing.
         if !self.feed.is_json || sources[0].wait(&self.waker, Some(FIRST_LINE_TIMEOUT))? == Wake::Nothing {
             self.open_named_topic()?;
         }
         self.begin()?;
-        for mut source in sources {
+        for (index, mut source) in sources.into_iter().enumerate() {
             if self.is_over() {
                 break;
             }
+            if index > 0 {
+                self.announce_terminal(&source);
+            }
             self.reporter.inputs.begin(self.tag, &source.name);
             let bar = source.size.map(|size| self.output.progress_bytes(size, &source.name));
-            self.input(&mut source, bar.as_ref())?;
+            if self.feed.decompresses {
+                source.decompress(bar.clone().unwrap_or_else(ProgressBar::hidden))?;
+            }
+            // The decompression counts the bytes of the file itself.
+            let counted = bar.as_ref().filter(|_| !source.is_decompressed);
+            let outcome = self.input(&mut source, counted);
             self.blank_lines = None;
             if let Some(bar) = bar {
                 bar.finish_and_clear();
             }
+            outcome?;
         }
         if self.reporter.failed == 0 && !self.interrupt.is_set() {
             self.open_named_topic()?;
         }
         Ok(())
+    }
+
+    fn check_head(&self, source: &Source) -> anyhow::Result<()> {
+        let head = source.peek()?;
+        if self.feed.decompresses {
+            check_format(&head).with_context(|| source.name.clone())?;
+        }
+        if self.feed.splitter.reads_text() { reject_utf16(&source.name, &head) } else { Ok(()) }
+    }
+
+    fn announce_terminal(&mut self, source: &Source) {
+        if source.is_terminal {
+            let each =
+                if self.feed.splitter.terminator() == Some(b"\n") { ", one record per line" } else { "" };
+            self.output.info(format_args!("waiting for input from the terminal{each}; Ctrl-D ends it"));
+        }
     }
 
     pub(super) fn is_over(&self) -> bool {
@@ -284,7 +264,7 @@ impl Run<'_> {
             if self.is_over() {
                 break;
             }
-            if !source.fill(self.limit.input_bytes()).with_context(|| source.name.clone())? {
+            if !self.fill(source)? {
                 self.too_long(source)?;
                 searched = 0;
                 // The data after the skipped record may already be in the buffer.
@@ -308,9 +288,20 @@ impl Run<'_> {
         Ok(())
     }
 
+    /// [`Source::fill`]. Its error says how far the input was read.
+    pub(super) fn fill(&self, source: &mut Source) -> anyhow::Result<bool> {
+        source.fill(self.limit.input_bytes()).with_context(|| self.reporter.position(&source.name, self.tag))
+    }
+
     /// Examines the first bytes of an input. Returns false if more are needed.
     fn begin_input(&mut self, source: &mut Source) -> anyhow::Result<bool> {
         let (bytes, is_last) = source.bytes();
+        self.is_no_lines = false;
+        if let Some(format) = Compressed::of(bytes).filter(|_| self.feed.splitter.terminator().is_some()) {
+            self.is_no_lines = true;
+            self.output.warn(format.warning(&source.name, source.is_decompressed));
+            return Ok(true);
+        }
         if !self.feed.splitter.skips_bom() {
             return Ok(true);
         }
@@ -340,7 +331,15 @@ impl Run<'_> {
         let counts_returns = self.feed.splitter.reads_lines() && !self.is_no_lines;
         let mut at = 0;
         let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
+        let plain = self.feed.plain_splitter();
+        let skips_blank_lines = self.feed.splitter.reads_text() && self.feed.reads_json_values();
         while (at < bytes.len() || whole_is_empty) && !self.is_over() {
+            if let Some(delimited) = plain {
+                at += self.take_plain(delimited, &bytes[at..], counts_returns);
+                if at == bytes.len() || self.is_over() {
+                    break;
+                }
+            }
             let rest = &bytes[at..];
             match self.feed.splitter.take(rest, is_last) {
                 Take::Incomplete => break,
@@ -348,13 +347,22 @@ impl Run<'_> {
                     self.tag += 1;
                     at += taken;
                 }
-                Take::Record(taken, record) => {
+                Take::Record(taken, _) if skips_blank_lines && rest[..taken].trim_ascii().is_empty() => {
+                    self.tag += 1;
+                    at += taken;
+                }
+                Take::Record(taken, mut record) => {
+                    self.keep_pace(taken)?;
+                    self.renew_if_idle()?;
+                    if self.is_over() {
+                        break;
+                    }
                     self.reject_blank_lines();
                     self.tag += 1;
                     if counts_returns && record.value.as_deref().is_some_and(|value| value.ends_with(b"\r")) {
                         self.returns += 1;
                     }
-                    self.append(&record)?;
+                    self.send(&mut record)?;
                     if self.feed.is_tee {
                         self.tee(&rest[..taken])?;
                     }
@@ -418,83 +426,6 @@ impl Run<'_> {
         matches!(self.feed.splitter, Splitter::Whole { .. })
     }
 
-    fn append(&mut self, record: &InputRecord<'_>) -> anyhow::Result<()> {
-        let fixed = &self.feed.fixed;
-        self.reporter.found_record(self.output);
-        let Some(topic) = self.topic_of(record)? else { return Ok(()) };
-        if let Some(timestamp) = record.timestamp_ms {
-            self.warn_of_seconds(timestamp);
-        }
-        let (of_key, of_value) = &self.feed.encoders;
-        let key = record.key.as_deref().or(fixed.key.as_deref());
-        let encoded = encode(of_key.as_ref(), key).map_err(|why| format!("key: {why}"));
-        let (key, value) =
-            match encoded.and_then(|key| Ok((key, encode(of_value.as_ref(), record.value.as_deref())?))) {
-                Ok(encoded) => encoded,
-                Err(why) => {
-                    self.reject(&why);
-                    return Ok(());
-                }
-            };
-        let new = NewRecord {
-            partition: fixed.partition.or(record.partition.filter(|_| fixed.keeps_partition)),
-            timestamp_ms: record.timestamp_ms.or(fixed.timestamp_ms).unwrap_or(self.now_ms),
-            key: key.as_deref(),
-            value: value.as_deref(),
-        };
-        let mut headers = Vec::new();
-        // Most records have no headers.
-        if !(record.headers.is_empty() && fixed.headers.is_empty()) {
-            headers
-                .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
-            let given = fixed.headers.iter();
-            headers.extend(given.map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
-        }
-        let due = fixed.due.map(|due| due.at_ms(self.now_ms).to_string());
-        if let Some(due) = &due {
-            // A record that is being re-sent may already have this header.
-            let key: &[u8] = NOT_BEFORE_HEADER.as_ref();
-            headers.retain(|header| header.key != key);
-            headers.push(HeaderRef { key, value: Some(due.as_bytes()) });
-        }
-        match self.producer.append(topic, new, &headers, self.tag) {
-            Ok(()) => {
-                self.sent += 1;
-                self.add_to_transaction()?;
-            }
-            Err(error) => {
-                if let AppendError::TooLarge { size, .. } = error {
-                    let name = self.feed.topic.as_deref().or(record.topic.as_deref());
-                    self.reporter.note_oversize(name.unwrap_or_default(), size);
-                }
-                self.reject(&error.to_string());
-            }
-        }
-        if self.producer.has_capacity() { Ok(()) } else { self.wait_for_capacity() }
-    }
-
-    /// The record's topic; `None` if the record was rejected for lacking a usable one.
-    fn topic_of(&mut self, record: &InputRecord<'_>) -> anyhow::Result<Option<TopicHandle>> {
-        match (self.topic, &record.topic) {
-            (Some(topic), _) => Ok(Some(topic)),
-            _ if self.feed.topic.is_some() => self.open_named_topic(),
-            (None, Some(name)) => self.open_record_topic(name),
-            (None, None) => {
-                self.reject("the record has no topic, and none was given on the command line");
-                Ok(None)
-            }
-        }
-    }
-
-    fn warn_of_seconds(&mut self, timestamp: i64) {
-        if !self.has_warned_of_seconds
-            && let Some(warning) = seconds_warning(timestamp)
-        {
-            self.has_warned_of_seconds = true;
-            self.output.warn(format_args!("{}: {warning}", self.reporter.inputs.name(self.tag)));
-        }
-    }
-
     /// Windows line endings are sent unchanged; warn in case that is unintended.
     fn warn_of_carriage_returns(&mut self) {
         if self.returns > 0 {
@@ -544,7 +475,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn wait_for_capacity(&mut self) -> anyhow::Result<()> {
+    pub(super) fn wait_for_capacity(&mut self) -> anyhow::Result<()> {
         self.runtime.block_on(async {
             tokio::select! {
                 () = self.producer.wait_for_capacity() => {}
@@ -554,16 +485,16 @@ impl Run<'_> {
         self.report_deliveries()
     }
 
-    fn report_deliveries(&mut self) -> anyhow::Result<()> {
+    pub(super) fn report_deliveries(&mut self) -> anyhow::Result<()> {
         while let Ok(delivery) = self.deliveries.try_recv() {
             self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?;
         }
         Ok(())
     }
 
-    /// The number of records that must be reported as delivered or failed.
-    fn accounted(&self) -> u64 {
-        self.sent + self.not_sent
+    /// The number of records that have yet to be reported as delivered or failed.
+    fn unacknowledged(&self) -> u64 {
+        (self.sent + self.not_sent).saturating_sub(self.reporter.delivered + self.reporter.failed)
     }
 
     /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
@@ -574,21 +505,18 @@ impl Run<'_> {
             tokio::select! {
                 biased;
                 () = self.producer.flush() => false,
-                () = self.interrupt.reached(if is_transaction { 1 } else { 2 }) => true,
+                () = self.interrupt.reached(1), if is_transaction => true,
+                () = self.interrupt.repeated(&*self.clock, self.output), if !is_transaction => true,
             }
         });
         // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
-        while !is_abandoned && self.reporter.delivered + self.reporter.failed < self.accounted() {
+        while !is_abandoned && self.unacknowledged() > 0 {
             match self.deliveries.recv() {
                 Ok(delivery) => self.reporter.delivery(&delivery, self.clock.now_ms(), self.output)?,
                 Err(_) => break,
             }
         }
         self.report_deliveries()?;
-        let unknown = self.accounted().saturating_sub(self.reporter.delivered + self.reporter.failed);
-        if is_abandoned && unknown > 0 && !is_transaction {
-            self.output.error(format_args!("interrupted: {unknown} records were not acknowledged"));
-        }
         self.output.flush_all()?;
         Ok(())
     }

@@ -3,12 +3,19 @@
 //! Nothing is dropped silently: empty lines are records, each failure is reported with its line number, and the exit
 //! code is 0 only if every record was acknowledged (with `-d`, synced to disk).
 
+mod decompress;
 mod delay;
 mod encoding;
 mod extent;
 mod feed;
+mod fields;
+mod interrupt;
+mod lines;
 mod oversize;
+mod rate;
+mod record;
 mod report;
+mod signatures;
 mod source;
 mod topics;
 mod transaction;
@@ -19,7 +26,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use delay::Due;
-use feed::{Feed, Fixed};
+use feed::Feed;
+use fields::Fields;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
@@ -31,6 +39,8 @@ use klamm_cli_base::schemas::{Encoder, RegistryArgs};
 use klamm_client::{Acks, ClientConfig, Partitioner};
 use klamm_record::Codec;
 use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
+use rate::Rate;
+use record::Fixed;
 use transaction::{CommitInterval, TransactionOptions};
 
 use crate::audit::{AuditArgs, Auditor, Side};
@@ -51,6 +61,8 @@ Examples:
   klamm produce numbers < numbers.txt
   seq 1000 | klamm produce numbers
   klamm produce orders orders.txt -K '\\t' -z zstd --report
+  klamm produce events events.jsonl --key-field .user --timestamp-field .ts
+  klamm produce logs --decompress app.log.*.gz --rate 1000
   klamm produce blobs -D '' picture.png -H type=image/png -k picture.png
   klamm consume a -e --json | klamm produce b --json
   klamm consume a -e -f '%K{big32}%k%V{big32}%v' | klamm produce b -f '%K{big32}%k%V{big32}%v'
@@ -87,6 +99,25 @@ pub struct Args {
     /// The key for records that have none
     #[arg(short, long, value_name = "KEY")]
     key: Option<String>,
+
+    /// Take the key from this field of the JSON value, such as .user; any jq expression is allowed. A record without
+    /// the field is an error, unless it has a key of its own or -k is given
+    #[arg(long, value_name = "FIELD", conflicts_with = "key_delimiter")]
+    key_field: Option<String>,
+
+    /// Take the timestamp from this field of the JSON value, such as .ts: ISO 8601, or epoch seconds, milliseconds,
+    /// microseconds or nanoseconds. A record without the field is an error, unless it has a timestamp of its own or
+    /// --timestamp is given
+    #[arg(long, value_name = "FIELD")]
+    timestamp_field: Option<String>,
+
+    /// Decompress input that is compressed with gzip or zstd; uncompressed input is read as it is
+    #[arg(long)]
+    decompress: bool,
+
+    /// Send at most this many records per second, or this much input with a unit of bytes: 100, 10/m, 1MB, 64KiB/s
+    #[arg(long, value_name = "RATE")]
+    rate: Option<Rate>,
 
     /// Send every record to this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..))]
@@ -199,6 +230,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     feed.commits = args.transactional_id.is_some().then(|| TransactionOptions {
         every: args.commit_every,
         timeout: config.producer.transaction_timeout(),
+        delivery_timeout: config.producer.delivery_timeout,
     });
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
@@ -303,6 +335,7 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
     if due.is_some() && topic.is_none() {
         return Err(usage("'--delay' and '--at' require a topic on the command line"));
     }
+    let fields = (args.key_field.as_deref(), args.timestamp_field.as_deref());
     Ok(Feed {
         splitter: splitter(args)?,
         files: args.files.clone(),
@@ -313,12 +346,16 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
                 .as_ref()
                 .filter(|key| !(args.null && key.is_empty()))
                 .map(|k| k.clone().into_bytes()),
+            has_key: args.key.is_some(),
             partition: args.partition,
             headers: args.headers.iter().map(|text| header(text)).collect::<anyhow::Result<_>>()?,
             timestamp_ms,
             due,
             keeps_partition: args.keep_partition,
         },
+        fields: Fields::new(fields, args.key_schema.is_some(), args.null)?,
+        rate: args.rate,
+        decompresses: args.decompress,
         is_report: args.report,
         is_json: args.reads_json(),
         is_tee: args.tee,
@@ -427,6 +464,10 @@ mod tests {
             &["t", "--timestamp", "soon"],
             &["t", "-p", "1", "--keep-partition"],
             &["t", "--keep-partition"],
+            &["t", "--key-field", "user"],
+            &["t", "--key-field", ".user", "-K", ":"],
+            &["t", "--timestamp-field", ".ts |"],
+            &["t", "--rate", "0"],
             &["t", "-p", "1", "--partitioner", "random"],
         ] {
             assert!(feed_of(wrong).is_err(), "{wrong:?}");

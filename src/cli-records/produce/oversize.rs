@@ -105,7 +105,7 @@ impl Run<'_> {
             if self.is_over() {
                 return Ok((length, false));
             }
-            source.fill(self.limit.input_bytes())?;
+            self.fill(source)?;
         }
     }
 

@@ -12,6 +12,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch};
+use klamm_types::plural;
 use parking_lot::Mutex;
 
 use super::extent::Extent;
@@ -223,6 +224,29 @@ impl Reporter {
         } else if self.failed > 0 && !is_all_reported {
             let all = self.failed + self.delivered;
             output.error(format_args!("{} of {all} records were not acknowledged", self.failed));
+        }
+    }
+
+    /// Says how much was written before a signal. `unacknowledged` records have an unknown outcome.
+    pub(super) fn report_interrupt(&self, unacknowledged: u64, output: &mut Output) {
+        // Partitions are acknowledged independently, so the last line means little while others are pending.
+        let last =
+            self.extent.last_written().filter(|_| unacknowledged == 0).and_then(|tag| self.inputs.find(tag));
+        let last = last.map(|(name, number)| format!(", up to {} {number} of {name}", self.unit));
+        let written = plural(self.delivered, self.unit);
+        output.info(format_args!("interrupted: {written} written{}", last.unwrap_or_default()));
+        if unacknowledged > 0 {
+            output.error(format_args!(
+                "{unacknowledged} more records were not acknowledged, and some may have been written"
+            ));
+        }
+    }
+
+    /// `a.gz, after line 7`: the current input, whose last record so far has `tag`.
+    pub(super) fn position(&self, input: &str, tag: u64) -> String {
+        match self.inputs.inputs.last().map_or(0, |(before, _)| tag - before) {
+            0 => input.to_owned(),
+            number => format!("{input}, after {} {number}", self.unit),
         }
     }
 

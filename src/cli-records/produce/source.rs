@@ -2,16 +2,19 @@
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek as _};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use indicatif::ProgressBar;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
+use super::decompress::Decompression;
 use super::encoding::HEAD_BYTES;
+use super::signatures::Compressed;
 use super::waker::Waker;
 
 /// The initial buffer size.
@@ -25,6 +28,9 @@ pub(super) struct Source {
     pub(super) is_terminal: bool,
     /// Known only for a regular file.
     pub(super) size: Option<u64>,
+    pub(super) is_decompressed: bool,
+    /// Writes to `file`, until that has ended.
+    decompression: Option<Decompression>,
     buffer: Vec<u8>,
     start: usize,
     end: usize,
@@ -48,11 +54,25 @@ impl Source {
             size: metadata.is_file().then_some(metadata.len()),
             name,
             file,
+            is_decompressed: false,
+            decompression: None,
             buffer: vec![0; BLOCK_BYTES],
             start: 0,
             end: 0,
             is_at_end: false,
         })
+    }
+
+    /// Makes the input's content be read if it is compressed. `bar` then counts the compressed bytes.
+    pub(super) fn decompress(&mut self, bar: ProgressBar) -> anyhow::Result<()> {
+        if self.is_terminal || (self.size.is_some() && Compressed::of(&self.peek()?).is_none()) {
+            return Ok(());
+        }
+        let started = self.file.try_clone().and_then(|file| Decompression::start(file, bar));
+        let (decompression, pipe) = started.with_context(|| self.name.clone())?;
+        self.file = OwnedFd::from(pipe).into();
+        (self.decompression, self.is_decompressed, self.size) = (Some(decompression), true, None);
+        Ok(())
     }
 
     /// The first bytes of a regular file, without consuming them. Empty for other inputs.
@@ -135,6 +155,10 @@ impl Source {
                 outcome => break outcome?,
             }
         };
+        // After damage the input does not end, so that the start of a cut record is not taken for a whole one.
+        if let Some(decompression) = self.decompression.take_if(|_| count == 0) {
+            decompression.finish()?;
+        }
         self.end += count;
         self.is_at_end = count == 0;
         Ok(true)
@@ -178,7 +202,7 @@ mod tests {
     fn a_pause_of_a_pipe_is_seen_and_its_end_and_the_bell_waited_for() {
         let (read, mut write) = io::pipe().unwrap();
         let mut source = Source::open(Path::new("/dev/null")).unwrap();
-        source.file = File::from(std::os::fd::OwnedFd::from(read));
+        source.file = File::from(OwnedFd::from(read));
         let waker = Waker::new().unwrap();
         assert_eq!(source.wait(&waker, Some(Duration::ZERO)).unwrap(), Wake::Nothing);
         waker.wake();

@@ -20,6 +20,10 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often free disk space is checked while waiting for a transaction to begin.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
+/// After this long without a transaction, the coordinator may have forgotten the transactional id. Clients need not be
+/// authorized to read `transactional.id.expiration.ms`, so this is below any practical value of it.
+const RENEW_AFTER_MS: u64 = 1_000;
+
 const DISK_FULL: &str =
     "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
@@ -51,6 +55,8 @@ pub(super) struct TransactionOptions {
     pub(super) every: Option<CommitInterval>,
     /// `transaction.timeout.ms`.
     pub(super) timeout: Duration,
+    /// `delivery.timeout.ms`.
+    pub(super) delivery_timeout: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -59,6 +65,8 @@ pub(super) struct TransactionState {
     /// When the first record of the current transaction was appended.
     since: Option<Duration>,
     records: u64,
+    /// When the current transaction was begun, by the wall clock, which also runs while the machine is suspended.
+    begun_ms: i64,
     /// The tag of the last committed record.
     committed: u64,
 }
@@ -84,8 +92,42 @@ impl Run<'_> {
             })?;
             begun.map_err(|error| self.explain(error))?;
             (self.open.is_open, self.open.since, self.open.records) = (true, None, 0);
+            self.open.begun_ms = self.clock.now_ms();
         }
         Ok(())
+    }
+
+    /// Renews the transactional id before the first record after a pause. Like that record, it waits for an unavailable
+    /// broker until the delivery timeout.
+    pub(super) fn renew_if_idle(&mut self) -> anyhow::Result<()> {
+        let Some(commits) = self.feed.commits else { return Ok(()) };
+        if self.open.since.is_some()
+            || self.clock.now_ms().abs_diff(self.open.begun_ms) < RENEW_AFTER_MS
+            || self.is_over()
+        {
+            return Ok(());
+        }
+        let deadline = self.clock.elapsed() + commits.delivery_timeout;
+        let renew = async {
+            loop {
+                match self.producer.renew().await {
+                    Err(TransactionError::Refused(error))
+                        if error.is_retriable() && self.clock.elapsed() < deadline =>
+                    {
+                        self.clock.wait(self.cluster.options().backoff.max).await;
+                    }
+                    renewed => return renewed,
+                }
+            }
+        };
+        let renewed = self.runtime.block_on(async {
+            tokio::select! {
+                renewed = renew => renewed,
+                () = self.interrupt.reached(1) => Ok(()),
+            }
+        });
+        self.open.begun_ms = self.clock.now_ms();
+        renewed.map_err(|error| self.explain(error))
     }
 
     /// Counts a record, and commits if it completes a `--commit-every` part.

@@ -3,6 +3,10 @@
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 /// Multiple wakeups are coalesced until the waker is reset.
 pub(super) struct Waker {
@@ -30,6 +34,16 @@ impl Waker {
         (&self.read).read_exact(&mut [0])?;
         self.is_woken.store(false, Ordering::SeqCst);
         Ok(())
+    }
+
+    /// Waits for a wakeup, or for `timeout` rounded up to whole milliseconds.
+    pub(super) fn wait(&self, timeout: Duration) -> io::Result<()> {
+        let timeout = PollTimeout::try_from(timeout.as_micros().div_ceil(1_000)).unwrap_or(PollTimeout::MAX);
+        match poll(&mut [PollFd::new(self.as_fd(), PollFlags::POLLIN)], timeout) {
+            Ok(0) | Err(Errno::EINTR) => Ok(()),
+            Ok(_) => self.reset(),
+            Err(error) => Err(error.into()),
+        }
     }
 
     pub(super) fn as_fd(&self) -> BorrowedFd<'_> {

@@ -40,6 +40,7 @@ pages! {
     install: "docs/install.md",
     log_directories: "docs/log-directories.md",
     monitoring: "docs/monitoring.md",
+    producing: "docs/producing.md",
     queues: "docs/queues.md",
     recovery: "docs/recovery.md",
     schemas: "docs/schemas.md",

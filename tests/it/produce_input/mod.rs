@@ -1,8 +1,12 @@
 //! What `produce` makes of its input, and what it and its neighbours say when something stands in the way.
 
+mod compressed;
 mod encodings;
+mod fast_path;
+mod fields;
 mod full_disk;
 mod messages;
+mod pace;
 mod sizes;
 
 use std::io::{Seek as _, Write as _};

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use memchr::Memchr;
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
 
@@ -172,6 +173,20 @@ impl Delimited {
         take_part(part, taken, key_delimiter, self.empty_is_null)
     }
 
+    /// The positions of all delimiters in `bytes`; `None` unless the delimiter is a single byte.
+    #[inline]
+    #[must_use]
+    pub fn ends<'a>(&self, bytes: &'a [u8]) -> Option<Memchr<'a>> {
+        self.byte.map(|byte| Memchr::new(byte, bytes))
+    }
+
+    /// The key and value of a record without its delimiter; `None` if it lacks the key delimiter.
+    #[inline]
+    #[must_use]
+    pub fn split<'a>(&self, part: &'a [u8]) -> Option<KeyAndValue<'a>> {
+        split_part(part, self.key_delimiter.as_ref().map(Finder::needle), self.empty_is_null)
+    }
+
     fn resume(&self, bytes: &[u8]) -> Resume {
         let length = self.delimiter.needle().len();
         match self.find(bytes) {
@@ -190,24 +205,30 @@ fn take_part<'a>(
     key_delimiter: Option<&[u8]>,
     empty_is_null: bool,
 ) -> Take<'a> {
-    let nullable = |part: &'a [u8]| (!(empty_is_null && part.is_empty())).then_some(Cow::Borrowed(part));
-    let Some(key_delimiter) = key_delimiter else {
-        return Take::Record(taken, InputRecord { value: nullable(part), ..InputRecord::default() });
+    let Some((key, value)) = split_part(part, key_delimiter, empty_is_null) else {
+        let delimiter = key_delimiter.unwrap_or_default().escape_ascii();
+        return Take::Invalid(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"));
     };
-    let found = match key_delimiter {
+    let (key, value) = (key.map(Cow::Borrowed), value.map(Cow::Borrowed));
+    Take::Record(taken, InputRecord { key, value, ..InputRecord::default() })
+}
+
+/// Each is `None` if it is null.
+pub type KeyAndValue<'a> = (Option<&'a [u8]>, Option<&'a [u8]>);
+
+#[inline]
+fn split_part<'a>(
+    part: &'a [u8],
+    key_delimiter: Option<&[u8]>,
+    empty_is_null: bool,
+) -> Option<KeyAndValue<'a>> {
+    let nullable = |part: &'a [u8]| (!(empty_is_null && part.is_empty())).then_some(part);
+    let Some(key_delimiter) = key_delimiter else { return Some((None, nullable(part))) };
+    let at = match key_delimiter {
         [byte] => memchr::memchr(*byte, part),
         delimiter => memchr::memmem::find(part, delimiter),
-    };
-    match found {
-        Some(at) => {
-            let (key, value) = (nullable(&part[..at]), nullable(&part[at + key_delimiter.len()..]));
-            Take::Record(taken, InputRecord { key, value, ..InputRecord::default() })
-        }
-        None => {
-            let delimiter = key_delimiter.escape_ascii();
-            Take::Invalid(taken, format!("no key delimiter \"{delimiter}\"; the record is not sent"))
-        }
-    }
+    }?;
+    Some((nullable(&part[..at]), nullable(&part[at + key_delimiter.len()..])))
 }
 
 fn take_json(bytes: &[u8], is_last: bool, has_schemas: (bool, bool)) -> Take<'_> {

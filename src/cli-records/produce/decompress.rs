@@ -1,0 +1,174 @@
+//! `--decompress`: decodes gzip and zstd input on a thread of its own, which writes to a pipe that the input loop reads.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write as _};
+use std::os::fd::AsFd as _;
+use std::thread::{self, JoinHandle};
+
+use flate2::bufread::GzDecoder;
+use indicatif::ProgressBar;
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+
+use super::signatures::{Compressed, GZIP, ZSTD};
+
+const BUFFER_BYTES: usize = 128 << 10;
+/// The default limit of Linux for unprivileged processes.
+const PIPE_BYTES: i32 = 1 << 20;
+
+/// The thread that decodes one input.
+pub(super) struct Decompression(JoinHandle<io::Result<()>>);
+
+impl Decompression {
+    /// Input that is not compressed passes unchanged. `bar` counts the bytes that are read from `file`.
+    pub(super) fn start(file: File, bar: ProgressBar) -> io::Result<(Self, PipeReader)> {
+        let (read, mut write) = io::pipe()?;
+        // A smaller pipe only costs more thread switches.
+        let _ = fcntl(&write, FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
+        let decode = move || decode(bar.wrap_read(Blocking(file)), &mut write);
+        Ok((Self(thread::Builder::new().name("decompress".to_owned()).spawn(decode)?), read))
+    }
+
+    /// Whether the input was intact. Call it once the pipe has ended.
+    pub(super) fn finish(self) -> io::Result<()> {
+        self.0.join().unwrap_or_else(|_| Err(io::Error::other("the decompression has panicked")))
+    }
+}
+
+/// Fails for a format that `--decompress` cannot decode. `head` is the start of the input.
+pub(super) fn check_format(head: &[u8]) -> io::Result<()> {
+    match Compressed::of(head) {
+        None | Some(GZIP | ZSTD) => Ok(()),
+        Some(Compressed { name, command, .. }) => Err(io::Error::other(format!(
+            "it is compressed with {name}, and --decompress reads only gzip and zstd; use '{command} FILE | klamm produce …'"
+        ))),
+    }
+}
+
+fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
+    let head = read_head(&mut input)?;
+    check_format(&head)?;
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, head.as_slice().chain(input));
+    let mut buffer = vec![0; BUFFER_BYTES];
+    let mut copy = |from: &mut dyn Read| loop {
+        match from.read(&mut buffer)? {
+            0 => return Ok(()),
+            count => output.write_all(&buffer[..count])?,
+        }
+    };
+    let Some(format) = Compressed::of(&head) else { return copy(&mut input) };
+    let decoded = match format {
+        GZIP => gzip_members(&mut input, copy),
+        _ => zstd::Decoder::with_buffer(input).and_then(|mut frames| copy(&mut frames)),
+    };
+    decoded.map_err(|error| match error.kind() {
+        _ if error.raw_os_error().is_some() => error,
+        io::ErrorKind::UnexpectedEof => io::Error::other(format!("the {} data is truncated", format.name)),
+        _ => io::Error::other(format!("cannot decompress the {} data: {error}", format.name)),
+    })
+}
+
+/// Reads no more than is needed to tell the format, so that a short line of text is not held back.
+fn read_head(input: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut head = Vec::new();
+    while Compressed::may_follow(&head) && input.take(1).read_to_end(&mut head)? > 0 {}
+    Ok(head)
+}
+
+/// Decodes concatenated members. Like gzip, ignores zeros that pad the input to a block size.
+fn gzip_members(
+    input: &mut impl BufRead,
+    mut copy: impl FnMut(&mut dyn Read) -> io::Result<()>,
+) -> io::Result<()> {
+    loop {
+        match input.fill_buf()? {
+            [] => return Ok(()),
+            [0, ..] => input.consume(1),
+            _ => copy(&mut GzDecoder::new(&mut *input))?,
+        }
+    }
+}
+
+/// Waits for input even if the inherited descriptor is in non-blocking mode.
+struct Blocking(File);
+
+impl Read for Blocking {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            match self.0.read(buffer) {
+                Err(error)
+                    if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted) => {}
+                outcome => return outcome,
+            }
+            match poll(&mut [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)], PollTimeout::NONE) {
+                Ok(_) | Err(Errno::EINTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+
+    use super::*;
+
+    fn gzip(text: &[u8]) -> Vec<u8> {
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
+        encoder.write_all(text).unwrap();
+        encoder.finish().unwrap()
+    }
+
+    fn zstd(text: &[u8]) -> Vec<u8> {
+        zstd::encode_all(text, 3).unwrap()
+    }
+
+    fn decoded(input: &[u8]) -> Result<String, String> {
+        let (read, mut write) = io::pipe().unwrap();
+        decode(input, &mut write).map_err(|error| error.to_string())?;
+        drop(write);
+        Ok(io::read_to_string(read).unwrap())
+    }
+
+    #[test]
+    fn members_and_frames_are_joined_and_other_input_is_unchanged() {
+        let skippable = b"\x50\x2a\x4d\x18\x02\0\0\0..".to_vec();
+        for parts in [
+            [gzip(b"a\nb"), gzip(b""), gzip(b"c\n")],
+            [gzip(b"a\n"), gzip(b"bc\n"), vec![0; 512]],
+            [zstd(b"a\nb"), zstd(b""), zstd(b"c\n")],
+            [skippable.clone(), zstd(b"a\nbc\n"), skippable],
+        ] {
+            assert_eq!(decoded(&parts.concat()).as_deref(), Ok("a\nbc\n"));
+        }
+        for text in ["", "(", "P", "BZh is a name\n", "a\n"] {
+            assert_eq!(decoded(text.as_bytes()).as_deref(), Ok(text));
+        }
+    }
+
+    #[test]
+    fn input_that_is_cut_anywhere_behind_its_signature_is_an_error() {
+        for (member, signature) in [(gzip(b"one\ntwo\n"), 2), (zstd(b"one\ntwo\n"), 4)] {
+            let both = member.repeat(2);
+            for length in (signature..both.len()).filter(|length| *length != member.len()) {
+                assert!(decoded(&both[..length]).unwrap_err().contains("truncated"), "{length}");
+            }
+        }
+    }
+
+    #[test]
+    fn damage_trailing_text_and_other_formats_are_errors() {
+        let mut damaged = gzip(b"one\n");
+        let checksum_at = damaged.len() - 8;
+        damaged[checksum_at] ^= 1;
+        assert!(decoded(&damaged).unwrap_err().contains("checksum"));
+        for member in [gzip(b"one\n"), zstd(b"one\n")] {
+            assert!(decoded(&[&member[..], b"a line that was appended\n"].concat()).is_err());
+        }
+        assert!(decoded(b"\xfd7zXZ\0...").unwrap_err().contains("xzcat"));
+        assert!(decoded(b"BZh91AY&SY...").unwrap_err().contains("bzcat"));
+    }
+}

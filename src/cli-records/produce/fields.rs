@@ -1,0 +1,205 @@
+//! `--key-field` and `--timestamp-field`: takes a record's key and timestamp from its JSON value.
+
+use std::borrow::Cow;
+
+use klamm_cli_base::exit::usage;
+use klamm_cli_base::format::InputRecord;
+use klamm_query::{Query, QueryError};
+use klamm_types::parse_time;
+
+use super::record::Fixed;
+
+/// The longest part of a field that an error quotes.
+const QUOTED_CHARS_MAX: usize = 60;
+
+#[derive(Debug, Default)]
+pub(super) struct Fields {
+    key: Option<Field>,
+    timestamp: Option<Field>,
+    empty_is_null: bool,
+}
+
+#[derive(Debug)]
+struct Field {
+    /// The flag and its value, for messages.
+    given: String,
+    query: Query,
+}
+
+/// Why a record lacks a field.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum FieldError {
+    OfRecord(String),
+    /// Other records would fail too.
+    OfQuery(String),
+}
+
+impl Field {
+    fn new(flag: &str, text: &str, as_json: bool) -> anyhow::Result<Self> {
+        let given = format!("{flag} {text}");
+        let is_name =
+            text.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '.')) && !text.starts_with('.');
+        let hint = if is_name { format!("; a field begins with a dot: .{text}") } else { String::new() };
+        let compile =
+            |text: &str| Query::compile(text).map_err(|why| usage(format!("'{given}': {why}{hint}")));
+        let mut query = compile(text)?;
+        if as_json {
+            query = compile(&format!("first({text}\n) | values | tojson"))?;
+        }
+        Ok(Self { given, query })
+    }
+
+    fn find(&self, value: Option<&[u8]>) -> Result<Option<Vec<u8>>, FieldError> {
+        self.query.find(value).map_err(|error: QueryError| match error.is_of_record() {
+            true => FieldError::OfRecord(format!("'{}': {error}", self.given)),
+            false => FieldError::OfQuery(format!("'{}': {error}", self.given)),
+        })
+    }
+
+    fn missing(&self, value: Option<&[u8]>, default_flag: &str) -> FieldError {
+        let is_json =
+            value.is_some_and(|value| serde_json::from_slice::<serde::de::IgnoredAny>(value).is_ok());
+        let why = if is_json { "the field is missing or null" } else { "the value is not JSON" };
+        FieldError::OfRecord(format!(
+            "'{}': {why}; {default_flag} sets a default for such records",
+            self.given
+        ))
+    }
+}
+
+impl Fields {
+    /// A key that is serialized with a schema (`key_is_json`) keeps the quotes of a string.
+    pub(super) fn new(
+        (key, timestamp): (Option<&str>, Option<&str>),
+        key_is_json: bool,
+        empty_is_null: bool,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            key: key.map(|text| Field::new("--key-field", text, key_is_json)).transpose()?,
+            timestamp: timestamp.map(|text| Field::new("--timestamp-field", text, false)).transpose()?,
+            empty_is_null,
+        })
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.key.is_none() && self.timestamp.is_none()
+    }
+
+    /// Sets the fields that the value has. For the others, the record or `fixed` must have a default.
+    pub(super) fn fill(&self, record: &mut InputRecord<'_>, fixed: &Fixed) -> Result<(), FieldError> {
+        let value = record.value.as_deref();
+        if let Some(field) = &self.key {
+            match field.find(value)? {
+                Some(key) => {
+                    record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key))
+                }
+                None if record.key.is_some() || fixed.has_key => {}
+                None => return Err(field.missing(value, "-k")),
+            }
+        }
+        if let Some(field) = &self.timestamp {
+            match field.find(value)? {
+                Some(text) => {
+                    let text = String::from_utf8_lossy(&text);
+                    record.timestamp_ms = Some(time_ms(&text).ok_or_else(|| not_a_time(field, &text))?);
+                }
+                None if record.timestamp_ms.or(fixed.timestamp_ms).is_some() => {}
+                None => return Err(field.missing(value, "--timestamp")),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn not_a_time(field: &Field, text: &str) -> FieldError {
+    let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
+    FieldError::OfRecord(format!(
+        "'{}': {start:?} is not a time since 1970; expected ISO 8601, or a number of seconds, milliseconds, \
+         microseconds or nanoseconds",
+        field.given
+    ))
+}
+
+/// Parses an absolute time. Forms that depend on the current time, such as `09:30`, would make a replay wrong.
+fn time_ms(text: &str) -> Option<i64> {
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let text = text.trim();
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let time_ms = match whole.len() {
+        // These may be dates without separators.
+        8 | 12 | 14 if is_digits(text) => parse_time(text, 0).ok(),
+        1.. if is_digits(whole) && is_digits(fraction) => since_epoch_ms(whole, fraction),
+        _ => match text.parse::<f64>() {
+            // With an exponent. Printing gives plain digits.
+            Ok(number) if number.is_finite() && number.is_sign_positive() => time_ms(&number.to_string()),
+            _ => text.get(..4).filter(|year| is_digits(year)).and_then(|_| parse_time(text, 0).ok()),
+        },
+    };
+    time_ms.filter(|time_ms| *time_ms >= 0)
+}
+
+/// The number of digits tells the unit, which is right for all times from 1973 to 2286.
+fn since_epoch_ms(whole: &str, fraction: &str) -> Option<i64> {
+    match whole.len() {
+        ..=10 => format!("{whole}{fraction:0<3.3}").parse().ok(),
+        11..=14 => whole.parse().ok(),
+        length @ 15..=17 => whole[..length - 3].parse().ok(),
+        length @ 18..=19 => whole[..length - 6].parse().ok(),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_are_read_in_the_forms_that_logs_have() {
+        for text in [
+            "1700000000.25",
+            "1700000000.2509",
+            "1.70000000025e9",
+            "1700000000250",
+            "1700000000250.7",
+            "1700000000250999",
+            "1700000000250999999",
+            "2023-11-14T22:13:20.25Z",
+            "2023-11-14T23:13:20.250+01:00",
+            "2023-11-14 22:13:20,250",
+        ] {
+            assert_eq!(time_ms(text), Some(1_700_000_000_250), "{text}");
+        }
+        for text in ["1700000000", "20231114221320"] {
+            assert_eq!(time_ms(text), Some(1_700_000_000_000), "{text}");
+        }
+        assert_eq!([time_ms("0"), time_ms("2000")], [Some(0), Some(2_000_000)]);
+    }
+
+    #[test]
+    fn relative_and_impossible_times_are_refused() {
+        for text in [
+            "",
+            ".",
+            "now",
+            "09:30",
+            "-15m",
+            "-1",
+            "-0",
+            "1969-12-31",
+            "1e300",
+            "NaN",
+            "true",
+            "[1]",
+            "größe",
+        ] {
+            assert_eq!(time_ms(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_key_for_a_schema_is_json() {
+        let field = Field::new("--key-field", ".user # a comment", true).unwrap();
+        assert_eq!(field.find(Some(br#"{"user":"a"}"#)), Ok(Some(br#""a""#.to_vec())));
+        assert_eq!(field.find(Some(b"{}")), Ok(None));
+    }
+}

@@ -1,0 +1,81 @@
+//! The signals that end the input of `produce`, and its wait for acknowledgements.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_types::Clock;
+use tokio::sync::Notify;
+
+use super::transaction::TransactionOptions;
+use super::waker::Waker;
+
+/// How long the wait for acknowledgements after a signal goes unexplained.
+const SILENT_WAIT: Duration = Duration::from_secs(1);
+
+/// Counts signals: the first ends the input, the second ends the wait for acknowledgements.
+#[derive(Default)]
+pub(super) struct Interrupt {
+    count: AtomicUsize,
+    /// Stop reading, but commit what has been read.
+    ends_input: AtomicBool,
+    notify: Notify,
+}
+
+impl Interrupt {
+    /// Handles SIGINT. With transactions it also handles SIGTERM and SIGHUP, because a transaction left open would
+    /// block `read_committed` consumers until it times out. With `--commit-every`, a graceful stop commits the last
+    /// part.
+    pub(super) fn listen(
+        runtime: &Runtime,
+        waker: &Arc<Waker>,
+        commits: Option<TransactionOptions>,
+    ) -> Arc<Self> {
+        let interrupt = Arc::<Self>::default();
+        let (listening, waker) = (Arc::clone(&interrupt), Arc::clone(waker));
+        runtime.spawn(async move {
+            let signals = if commits.is_some() { Signals::all() } else { Signals::interrupts() };
+            let Ok(mut signals) = signals else { return };
+            let has_parts = commits.is_some_and(|commits| commits.every.is_some());
+            loop {
+                let is_graceful = signals.next().await == Exit::Done && has_parts;
+                if !is_graceful || listening.ends_input.swap(true, Ordering::Relaxed) {
+                    listening.count.fetch_add(1, Ordering::Relaxed);
+                }
+                listening.notify.notify_one();
+                waker.wake();
+            }
+        });
+        interrupt
+    }
+
+    pub(super) fn is_set(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether to stop reading.
+    pub(super) fn ends_input(&self) -> bool {
+        self.is_set() || self.ends_input.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once `count` signals have been received.
+    pub(super) async fn reached(&self, count: usize) {
+        while self.count.load(Ordering::Relaxed) < count {
+            self.notify.notified().await;
+        }
+    }
+
+    /// Resolves at the second signal, and says how to send it if the first has no visible effect.
+    pub(super) async fn repeated(&self, clock: &dyn Clock, output: &mut Output) {
+        self.reached(1).await;
+        tokio::select! {
+            () = self.reached(2) => return,
+            () = clock.wait(SILENT_WAIT) => {}
+        }
+        output.info("sending the records that were already read; press Ctrl-C again to stop now");
+        self.reached(2).await;
+    }
+}

@@ -1,0 +1,50 @@
+//! The fast path for delimited records that need nothing but to be appended, in a loop that decides nothing per record.
+//!
+//! It reports no errors: it stops before any record that it cannot append, and the general path continues there.
+
+use klamm_cli_base::format::input::{Delimited, Splitter};
+use klamm_client::NewRecord;
+
+use super::feed::{Feed, Run};
+
+impl Feed {
+    /// The splitter, if no option has work to do for each record.
+    pub(super) fn plain_splitter(&self) -> Option<&Delimited> {
+        let Splitter::Delimited(delimited) = &self.splitter else { return None };
+        let is_plain = !self.is_tee
+            && !self.reads_json_values()
+            && self.rate.is_none()
+            && self.commits.is_none()
+            && self.fixed.headers.is_empty()
+            && self.fixed.due.is_none();
+        is_plain.then_some(delimited)
+    }
+}
+
+impl Run<'_> {
+    /// Appends the leading records of `bytes`, and returns the number of bytes consumed.
+    pub(super) fn take_plain(&mut self, delimited: &Delimited, bytes: &[u8], counts_returns: bool) -> usize {
+        let (Some(topic), Some(ends), None) = (self.topic, delimited.ends(bytes), &self.blank_lines) else {
+            return 0;
+        };
+        let fixed = &self.feed.fixed;
+        let (partition, timestamp_ms) = (fixed.partition, fixed.timestamp_ms.unwrap_or(self.now_ms));
+        let (default_key, count_max) = (fixed.key.as_deref(), self.feed.count_max - self.sent);
+        let (mut at, mut count) = (0, 0);
+        for end in ends {
+            let Some((key, value)) = delimited.split(&bytes[at..end]) else { break };
+            let record = NewRecord { partition, timestamp_ms, key: key.or(default_key), value };
+            if count == count_max
+                || !self.producer.has_capacity()
+                || self.producer.append(topic, record, &[], self.tag + count + 1).is_err()
+            {
+                break;
+            }
+            self.returns += u64::from(counts_returns && value.is_some_and(|value| value.ends_with(b"\r")));
+            (at, count) = (end + 1, count + 1);
+        }
+        self.tag += count;
+        self.sent += count;
+        at
+    }
+}

@@ -1,0 +1,99 @@
+//! What slows `produce` down or stops it: `--rate`, quotas, a terminal, and Ctrl-C.
+
+use std::fs::File;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::process::{Child, Command, Stdio};
+
+use nix::pty::{OpenptyResult, openpty};
+use nix::sys::signal::Signal;
+
+use super::{LogDir, run_with};
+use crate::serving::{Serving, klamm, send_signal};
+
+fn spawn(command: &mut Command, input: &[u8]) -> Child {
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.as_mut().unwrap().write_all(input).unwrap();
+    child
+}
+
+#[test]
+fn a_rate_spaces_the_records_and_their_timestamps() {
+    let dir = LogDir::new();
+    // Each line has 10 bytes with its newline.
+    for (topic, rate) in [("records", "20"), ("bytes", "200B/s")] {
+        dir.produce(&[topic, "--rate", rate], "123456789\n".repeat(6).as_bytes());
+        let times: Vec<i64> = dir.consume(topic, "%T\\n").lines().map(|time| time.parse().unwrap()).collect();
+        // A busy machine only makes it longer.
+        assert!(times.len() == 6 && times[5] - times[0] >= 245, "{times:?}");
+    }
+}
+
+#[test]
+fn ctrl_c_ends_the_wait_for_a_rate_and_says_how_many_lines_were_written() {
+    let dir = LogDir::new();
+    let arguments = ["produce", "t", "--rate", "1/h", "--report", "-d"];
+    let mut child = spawn(klamm().args(arguments).arg(dir.0.path()), b"a\nb\nc\n");
+    let mut reports = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(reports.next().unwrap().unwrap(), "t\t0\t0");
+    send_signal(child.id(), Signal::SIGINT);
+    let ended = child.wait_with_output().unwrap();
+    let said = String::from_utf8(ended.stderr).unwrap();
+    assert_eq!(
+        (ended.status.code(), &*said),
+        (Some(130), "interrupted: 1 line written, up to line 1 of stdin\n")
+    );
+    assert_eq!(dir.consume("t", "%v|"), "a|");
+}
+
+#[test]
+fn on_a_terminal_it_says_that_it_waits() {
+    let dir = LogDir::new();
+    let OpenptyResult { master, slave } = openpty(None, None).unwrap();
+    let mut command = klamm();
+    command.args(["produce", "t", "-d"]).arg(dir.0.path()).stdin(slave).stderr(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let notice = BufReader::new(child.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    assert!(notice.contains("waiting for input") && notice.contains("Ctrl-D"), "{notice}");
+    let mut keyboard = File::from(master);
+    keyboard.write_all(b"typed\n\x04").unwrap();
+    assert!(child.wait().unwrap().success());
+    assert_eq!(dir.consume("t", "%v|"), "typed|");
+}
+
+/// A broker that lets a client send one second's worth of `rate` at once.
+fn with_quota(rate: &str) -> Serving {
+    let broker = Serving::start(&["--set", "quota.window.num=2"]);
+    broker.ask(&["quotas", "set", "client", &format!("producer_byte_rate={rate}")]).well();
+    broker
+}
+
+#[test]
+fn under_a_quota_it_takes_longer_than_its_timeouts_and_writes_everything() {
+    let broker = with_quota("80000");
+    let input: String = (0..700).map(|number| format!("{number:0>999}\n")).collect();
+    let timeouts = ["-X", "request.timeout.ms=1500", "-X", "delivery.timeout.ms=3000"];
+    let said =
+        run_with(klamm().args(["produce", "t", "-b", broker.address()]).args(timeouts), input.as_bytes());
+    assert!(said.code == Some(0) && said.err.contains("quota") && said.err.lines().count() == 1, "{said:?}");
+    assert!(broker.ask(&["consume", "t", "-e"]).well() == input);
+}
+
+#[test]
+fn a_second_ctrl_c_ends_the_wait_for_a_quota() {
+    let broker = with_quota("100");
+    let input = "a line that fills a batch of its own\n".repeat(500);
+    let arguments = ["produce", "t", "-X", "batch.size=5000", "-b", broker.address()];
+    let mut child = spawn(klamm().args(arguments), input.as_bytes());
+    let mut said = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    for words in ["quota", "Ctrl-C again"] {
+        let line = said.next().unwrap();
+        assert!(line.contains(words), "{line}");
+        send_signal(child.id(), Signal::SIGINT);
+    }
+    let rest = said.collect::<Vec<_>>().join("\n");
+    let written = broker.ask(&["consume", "t", "-e"]).well().lines().count();
+    assert!(rest.contains(&format!("interrupted: {written} lines written\n")), "{rest}");
+    assert!(rest.contains(&format!("{} more records were not acknowledged", 500 - written)), "{rest}");
+    assert_eq!(child.wait().unwrap().code(), Some(130));
+}
