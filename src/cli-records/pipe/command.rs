@@ -21,6 +21,7 @@ const PIECE_BYTES: usize = 64 << 10;
 const WAITING_MAX: usize = 16;
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
+const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Environment variables that describe the command's input.
 pub(crate) type Variables = [(&'static str, String)];
@@ -67,16 +68,22 @@ impl Running {
         event
     }
 
-    /// Sends SIGTERM, then SIGKILL after the grace period.
+    /// Sends SIGTERM to the process group, then SIGKILL to what is left of it after the grace period.
     pub(crate) async fn stop(mut self, clock: &Arc<dyn Clock>) {
         self.signal(Signal::SIGTERM);
         let deadline = clock.elapsed() + GRACE;
-        while !self.has_ended {
-            tokio::select! {
-                _ = self.next() => {}
-                // Dropping `self` sends SIGKILL.
-                () = clock.wait_until(deadline) => return,
+        let all_ended = async {
+            while !self.has_ended {
+                self.next().await;
             }
+            // Only their parent can wait for the other processes.
+            while killpg(self.group, None).is_ok() {
+                clock.wait(GROUP_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = all_ended => {}
+            () = clock.wait_until(deadline) => self.signal(Signal::SIGKILL),
         }
     }
 

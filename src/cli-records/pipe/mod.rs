@@ -2,6 +2,7 @@
 //! guarantee.
 
 pub(crate) mod command;
+mod delimiters;
 mod partitions;
 mod processor;
 mod starts;
@@ -10,6 +11,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use delimiters::DelimiterCheck;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial;
@@ -50,7 +52,8 @@ use crate::consume::{GroupSession, Interrupt, Notices, RecordFormat, subscriptio
 /// session.timeout.ms.
 ///
 /// By default each line is a value. -K adds keys; --json adds keys, headers and timestamps; -D '' passes raw bytes in
-/// both directions. --stdin and --stdout set the format of one direction only.
+/// both directions. --stdin and --stdout set the format of one direction only. A value that contains the delimiter
+/// reaches the command as several records; the first such value gets a warning.
 ///
 /// The command's environment contains KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and
 /// KLAMM_RECORDS (the number of records). It must finish each batch within five minutes, or -X max.poll.interval.ms. A
@@ -247,6 +250,10 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
     Ok(Plan {
         command: args.command.clone(),
         input_format: input_format(args)?,
+        delimiters: match format_of(args, args.stdin.as_ref(), "stdin") {
+            Some(_) => DelimiterCheck::default(),
+            None => DelimiterCheck::new(&args.delimiter, args.key_delimiter.as_deref())?,
+        },
         splitter: splitter(args)?,
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,

@@ -11,6 +11,7 @@ use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
+use super::DelimiterCheck;
 use crate::consume::RecordFormat;
 
 /// The maximum input for one run of the command, exceeded by at most one record.
@@ -193,6 +194,7 @@ impl Partitions {
         partition: &TopicPartition,
         records_max: u64,
         input_format: &RecordFormat,
+        delimiters: &mut DelimiterCheck,
     ) -> anyhow::Result<Batch> {
         let mut batch = Batch::default();
         let Some(state) = self.of.get(partition) else { return Ok(batch) };
@@ -203,6 +205,7 @@ impl Partitions {
                 if is_full {
                     return Ok(ControlFlow::Break(()));
                 }
+                delimiters.check(fetched, record);
                 let offset = record.offset.0;
                 let written = input_format.write((fetched, header, record), batch.records, &mut batch.input);
                 written.map_err(|why| {

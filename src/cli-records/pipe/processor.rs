@@ -21,6 +21,7 @@ use klamm_client::{
 use klamm_record::HeaderRef;
 use klamm_types::{Clock, TopicPartition, print_duration};
 
+use super::DelimiterCheck;
 use super::command::{CommandEvent, Running, failure_message};
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
@@ -48,6 +49,7 @@ pub(super) struct Plan {
     /// The formats of the command's input and output.
     pub(super) input_format: RecordFormat,
     pub(super) splitter: Splitter,
+    pub(super) delimiters: DelimiterCheck,
     pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
@@ -337,8 +339,9 @@ impl Processor<'_> {
 
     /// Processes one batch: either commits its output and offset, or aborts and leaves it to be retried.
     async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
-        let mut batch =
-            self.state.assigned.batch(partition, self.plan.policy.records_max, &self.plan.input_format)?;
+        let Plan { policy, input_format, delimiters, .. } = &mut self.plan;
+        let mut batch = self.state.assigned.batch(partition, policy.records_max, input_format, delimiters)?;
+        delimiters.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         let (input, batch) = (std::mem::take(&mut batch.input), &batch);
         if batch.records == 0 {
             self.state.assigned.advance(partition, batch, false, self.clock.elapsed());

@@ -1,4 +1,4 @@
-//! Starts the command for a job: checks that it is executable, and builds its input and environment.
+//! Runs the command for a job: checks that it is executable, builds its input and environment, and limits its time.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -6,16 +6,21 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::bail;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_client::OffsetRange;
 use klamm_record::RecordRef;
+use klamm_types::Clock;
 use nix::unistd::{AccessFlags, access};
+use tokio::sync::watch;
 
 use super::Args;
-use crate::pipe::command::{Running, command};
+use crate::pipe::command::{CommandEvent, Running, command};
 
 /// The environment space for key and headers. Linux cannot execute a program with a variable larger than 128 KiB.
 const ENVIRONMENT_BYTES_MAX: usize = 64 << 10;
@@ -33,6 +38,32 @@ pub(super) struct Delivery {
     /// The record, formatted as the command's input.
     pub(super) input: Vec<u8>,
     pub(super) key_and_headers: BTreeMap<String, String>,
+}
+
+/// How a run of the command has ended.
+pub(super) enum Outcome {
+    Exited(io::Result<ExitStatus>),
+    /// It was terminated after this long. Its exit code then says nothing about the job.
+    TimedOut(Duration),
+    /// It was terminated because the worker is stopping.
+    Stopped,
+}
+
+/// Waits for the command, and terminates it after `limit` or when `stop` changes.
+pub(super) async fn outcome(
+    mut command: Running,
+    limit: Option<Duration>,
+    mut stop: watch::Receiver<()>,
+    clock: Arc<dyn Clock>,
+) -> Outcome {
+    let outcome = tokio::select! {
+        biased;
+        CommandEvent::Ended(status) = command.next() => return Outcome::Exited(status),
+        _ = stop.changed() => Outcome::Stopped,
+        () = clock.wait(limit.unwrap_or_default()), if limit.is_some() => Outcome::TimedOut(limit.unwrap_or_default()),
+    };
+    command.stop(&clock).await;
+    outcome
 }
 
 /// Starts the command with `records` as its input.

@@ -24,7 +24,7 @@ use klamm_types::{TopicName, parse_duration};
 use worker::Worker;
 
 use crate::consume::RecordFormat;
-use crate::pipe::record_format_of;
+use crate::pipe::{DelimiterCheck, record_format_of};
 
 /// Run a program for each record of a topic: a job queue with retries and a dead-letter queue.
 ///
@@ -68,7 +68,7 @@ command cannot be started (or its first two runs exit with the shell's 126 or 12
 
 Examples:
   klamm work mails -g send -- ./send-mail
-  klamm work urls -g fetch -j 8 --retry-after 1m --dead-letters dlq.urls -- xargs curl -fsSO
+  klamm work urls -g fetch -j 8 --job-timeout 30s --retry-after 1m --dead-letters dlq.urls -- xargs curl -fsSO
   klamm work photos -g small -D '' -- sh -c 'convert - -resize 200x200 \"small/$KLAMM_OFFSET.jpg\"'
   klamm work rows -g load --batch 500 --json -- ./load
   klamm work jobs -g night -e -d /var/lib/klamm -- sh     # run due jobs, without a server
@@ -94,6 +94,11 @@ pub struct Args {
     /// last delivery is always run alone
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u64).range(1..))]
     batch: u64,
+
+    /// Terminate a run of the command that takes longer than this, and release its records as for any failure. Its
+    /// process group gets SIGTERM, and SIGKILL 2 seconds later [default: no limit]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    job_timeout: Option<Duration>,
 
     /// How long to hold a failed record before releasing it; other records are processed in the meantime
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_duration)]
@@ -141,6 +146,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     check(args)?;
     let format = args.format.as_deref().or(args.json.then_some(JSON)).map(|format| (format, "format"));
     let input_format = record_format_of(format, &args.delimiter, args.key_delimiter.as_deref())?;
+    // A lone record ends with the input, whatever it contains.
+    let delimiter = if args.batch > 1 { &args.delimiter } else { "" };
+    let delimiters = match format {
+        Some(_) => DelimiterCheck::default(),
+        None => DelimiterCheck::new(delimiter, args.key_delimiter.as_deref())?,
+    };
     let config = args.connection.client_config(&mut Output::discard())?;
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
@@ -149,7 +160,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {
         let (cluster, embedded) = args.connection.open(output).await?;
-        let outcome = work(args, input_format, &config, &cluster, output).await;
+        let outcome = work(args, (input_format, delimiters), &config, &cluster, output).await;
         if let Some(embedded) = embedded {
             embedded.stop().await?;
         }
@@ -164,6 +175,9 @@ fn check(args: &Args) -> anyhow::Result<()> {
     if args.group.is_empty() {
         return Err(usage("'--group' is empty"));
     }
+    if args.job_timeout.is_some_and(|limit| limit.is_zero()) {
+        return Err(usage("'--job-timeout' is zero, so every job would fail; omit it for no limit"));
+    }
     if args.dead_letters.as_ref() == Some(&args.topic) {
         return Err(usage("'--dead-letters' names the job topic: failed jobs would loop forever"));
     }
@@ -172,7 +186,7 @@ fn check(args: &Args) -> anyhow::Result<()> {
 
 async fn work(
     args: &Args,
-    input_format: RecordFormat,
+    input: (RecordFormat, DelimiterCheck),
     config: &ClientConfig,
     cluster: &Cluster,
     output: &mut Output,
@@ -182,5 +196,5 @@ async fn work(
         queue = setup::prepare(args, &group, output) => queue?,
         exit = signals.next() => return Ok(exit),
     };
-    Ok(Worker::new(args, input_format, queue, &config.consumer, output).run(signals).await)
+    Ok(Worker::new(args, input, queue, &config.consumer, output).run(signals).await)
 }

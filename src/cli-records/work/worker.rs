@@ -2,8 +2,6 @@
 //! acknowledgements.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::io;
-use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,11 +19,12 @@ use tokio::task::JoinSet;
 use super::Args;
 use super::end::{self, Unfinished};
 use super::guard::{Decision, Guard, Verdict};
-use super::job::{self, Delivery};
+use super::job::{self, Delivery, Outcome};
 use super::setup::Queue;
 use super::tally::Tally;
 use crate::consume::RecordFormat;
-use crate::pipe::command::{CommandEvent, failure_message};
+use crate::pipe::DelimiterCheck;
+use crate::pipe::command::failure_message;
 
 /// The exit code that rejects a record.
 const REJECT: i32 = 2;
@@ -38,8 +37,7 @@ const IDLE_WITH_LAG: Duration = Duration::from_secs(75);
 
 /// The result of a background task.
 enum Done {
-    /// A command has exited. There is no status if the worker terminated it.
-    Job(Vec<Delivery>, Option<io::Result<ExitStatus>>),
+    Job(Vec<Delivery>, Outcome),
     /// `--retry-after` has elapsed.
     Pause(OffsetRange),
     Progress(Result<Unfinished, ClientError>),
@@ -50,6 +48,7 @@ enum Done {
 pub(super) struct Worker<'a> {
     args: &'a Args,
     input_format: RecordFormat,
+    delimiters: DelimiterCheck,
     queue: Queue,
     consumer: ShareConsumer,
     clock: Arc<dyn Clock>,
@@ -81,7 +80,7 @@ pub(super) struct Worker<'a> {
 impl<'a> Worker<'a> {
     pub(super) fn new(
         args: &'a Args,
-        input_format: RecordFormat,
+        (input_format, delimiters): (RecordFormat, DelimiterCheck),
         queue: Queue,
         options: &ConsumerOptions,
         output: &'a mut Output,
@@ -95,6 +94,7 @@ impl<'a> Worker<'a> {
             tally: Tally::default(),
             args,
             input_format,
+            delimiters,
             consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
             clock: Arc::clone(queue.group.cluster().clock()),
             queue,
@@ -175,7 +175,7 @@ impl<'a> Worker<'a> {
             biased;
             exit = signals.next() => self.handle_signal(exit),
             Some(done) = self.tasks.join_next() => match done? {
-                Done::Job(records, status) => self.on_job_exit(&records, status)?,
+                Done::Job(records, outcome) => self.on_job_exit(&records, outcome)?,
                 Done::Pause(span) => {
                     self.pausing -= 1;
                     self.decide(span, AcknowledgeType::Release);
@@ -220,6 +220,7 @@ impl<'a> Worker<'a> {
             {
                 fault.get_or_insert((span.first, why));
             }
+            self.delimiters.check(&acquired.fetched, record);
             self.received += 1;
             let key_and_headers =
                 if self.args.batch == 1 { job::key_and_headers(record) } else { BTreeMap::new() };
@@ -231,6 +232,7 @@ impl<'a> Worker<'a> {
                 key_and_headers,
             });
         });
+        self.delimiters.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         match fault.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
             Some((offset, why)) => {
                 bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)
@@ -247,20 +249,14 @@ impl<'a> Worker<'a> {
                 self.ready.iter().take(most).take_while(|record| !self.is_last(record.count)).count().max(1)
                     as u64;
             let mut records: Vec<Delivery> = self.ready.drain(..count as usize).collect();
-            let mut command = job::start(self.args, &mut records).map_err(|error| {
+            let command = job::start(self.args, &mut records).map_err(|error| {
                 self.abandon(&records);
                 anyhow!("{} cannot be started: {error}", self.program())
             })?;
             (self.running, self.left) = (self.running + 1, self.left - count);
-            let (mut stop, clock) = (self.stop.subscribe(), Arc::clone(&self.clock));
-            self.tasks.spawn(async move {
-                tokio::select! {
-                    biased;
-                    CommandEvent::Ended(status) = command.next() => return Done::Job(records, Some(status)),
-                    _ = stop.changed() => command.stop(&clock).await,
-                }
-                Done::Job(records, None)
-            });
+            let outcome =
+                job::outcome(command, self.args.job_timeout, self.stop.subscribe(), Arc::clone(&self.clock));
+            self.tasks.spawn(async move { Done::Job(records, outcome.await) });
         }
         // Release these now, so that other workers need not wait for the running commands.
         if self.left == 0 {
@@ -271,25 +267,30 @@ impl<'a> Worker<'a> {
     }
 
     /// Acknowledges a command's records according to its exit status.
-    fn on_job_exit(
-        &mut self,
-        records: &[Delivery],
-        status: Option<io::Result<ExitStatus>>,
-    ) -> anyhow::Result<()> {
+    fn on_job_exit(&mut self, records: &[Delivery], outcome: Outcome) -> anyhow::Result<()> {
         self.running -= 1;
-        let status = status.transpose().inspect_err(|_| self.abandon(records))?;
+        let ended = match outcome {
+            Outcome::Exited(status) => {
+                let status = status.inspect_err(|_| self.abandon(records))?;
+                Some((status.code(), failure_message(status)))
+            }
+            Outcome::TimedOut(limit) => {
+                Some((None, Some(format!("timed out after {} (--job-timeout)", print_duration(limit)))))
+            }
+            Outcome::Stopped => None,
+        };
         // With stdout closed, every command that prints would fail regardless of its record.
         let is_unread = self.output.reader().is_gone;
         if is_unread {
             self.left = 0;
         }
-        let (Some(status), Some(first)) =
-            (status.filter(|status| status.success() || !is_unread), records.first())
+        let (Some((code, failure)), Some(first)) =
+            (ended.filter(|(_, failure)| failure.is_none() || !is_unread), records.first())
         else {
             self.abandon(records);
             return Ok(());
         };
-        let not_started = status.code().filter(|code| NOT_STARTED.contains(code));
+        let not_started = code.filter(|code| NOT_STARTED.contains(code));
         self.false_starts = not_started.and(self.false_starts).map(|count| count + 1);
         // A single occurrence may be caused by the record.
         if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
@@ -299,10 +300,9 @@ impl<'a> Worker<'a> {
                 self.program()
             );
         }
-        let failure = failure_message(status)
-            .map(|failure_message| self.describe(first, records.len() - 1, &failure_message));
+        let failure = failure.map(|failure| self.describe(first, records.len() - 1, &failure));
         let jobs = records.iter().map(|record| (record.span, record.count)).collect();
-        match status.code() {
+        match code {
             Some(0) => {
                 self.send_held();
                 self.guard = None;
