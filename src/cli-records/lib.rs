@@ -1,7 +1,9 @@
-//! The commands that write and read records: `produce`, `consume`, `pipe`, `work` and `audit`.
+//! The commands that write and read records: `produce`, `consume`, `tail`, `get`, `pipe`, `work` and `audit`.
 
 pub mod audit;
 pub mod consume;
+pub mod get;
 pub mod pipe;
 pub mod produce;
+pub mod tail;
 pub mod work;

@@ -27,7 +27,7 @@ use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
-use klamm_cli_records::{audit, consume, pipe, produce, work};
+use klamm_cli_records::{audit, consume, get, pipe, produce, tail, work};
 use klamm_observe::printable;
 
 /// Apache Kafka's core as one Unix program.
@@ -64,6 +64,8 @@ enum Command {
     Serve(serve::Args),
     Produce(Box<produce::Args>),
     Consume(Box<consume::Args>),
+    Tail(Box<tail::Args>),
+    Get(Box<get::Args>),
     Pipe(Box<pipe::Args>),
     Work(Box<work::Args>),
     DumpSegment(dump_segment::Args),
@@ -96,6 +98,8 @@ impl Command {
             Self::Serve(args) => serve::run(args, output),
             Self::Produce(args) => produce::run(&args, output),
             Self::Consume(args) => consume::run(&args, output),
+            Self::Tail(args) => tail::run(&args, output),
+            Self::Get(args) => get::run(&args, output),
             Self::Pipe(args) => pipe::run(&args, output),
             Self::Work(args) => work::run(&args, output),
             Self::DumpSegment(args) => dump_segment::run(args, output),
@@ -183,12 +187,17 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
 fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    command().try_get_matches_from(line).or_else(|error| {
+    let attempt = |line: &[OsString]| {
+        let tree = command();
+        let line = flag_aliases::with_tail_habits(&tree, line);
+        tree.try_get_matches_from(line)
+    };
+    attempt(line).or_else(|error| {
         if !error.use_stderr() {
             return Err(error);
         }
         match flag_aliases::translate(&command(), line)? {
-            Some(line) => command().try_get_matches_from(line),
+            Some(line) => attempt(&line),
             None => Err(error),
         }
     })

@@ -19,6 +19,16 @@ pub enum Partitioner {
 impl Partitioner {
     /// The names accepted on the command line.
     pub const NAMES: [&'static str; 4] = ["murmur2", "crc32", "random", "round-robin"];
+
+    /// The partition of `key` among `count`, which must be positive; `None` if this partitioner ignores keys.
+    #[must_use]
+    pub fn partition_of(self, key: &[u8], count: usize) -> Option<usize> {
+        match self {
+            Self::Murmur2 => Some((murmur2(key) & 0x7fff_ffff) as usize % count),
+            Self::Crc32 => Some(crc32(key) as usize % count),
+            Self::Random | Self::RoundRobin => None,
+        }
+    }
 }
 
 impl FromStr for Partitioner {
@@ -59,18 +69,19 @@ impl PartitionChooser {
         count: usize,
         usable: impl Fn(usize) -> bool,
     ) -> usize {
-        match (self.partitioner, key) {
-            (Partitioner::Murmur2, Some(key)) => (murmur2(key) & 0x7fff_ffff) as usize % count,
-            (Partitioner::Crc32, Some(key)) => crc32(key) as usize % count,
-            (Partitioner::Murmur2 | Partitioner::Crc32, None) => match self.sticky {
+        if let Some(partition) = key.and_then(|key| self.partitioner.partition_of(key, count)) {
+            return partition;
+        }
+        match self.partitioner {
+            Partitioner::Murmur2 | Partitioner::Crc32 => match self.sticky {
                 Some(sticky) if sticky < count => sticky,
                 _ => {
                     let chosen = self.random_usable(count, &usable);
                     *self.sticky.insert(chosen)
                 }
             },
-            (Partitioner::Random, _) => self.random_usable(count, &usable),
-            (Partitioner::RoundRobin, _) => {
+            Partitioner::Random => self.random_usable(count, &usable),
+            Partitioner::RoundRobin => {
                 let turn = (self.next..self.next + count).map(|n| n % count).find(|&n| usable(n));
                 let turn = turn.unwrap_or(self.next % count);
                 self.next = turn + 1;

@@ -77,6 +77,12 @@ impl PartitionReader {
         next.unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
     }
 
+    /// The partition's directory, which may not exist at the moment.
+    #[must_use]
+    pub fn dir(&self) -> &std::path::Path {
+        self.log.dir()
+    }
+
     fn partition(&self) -> TopicPartition {
         self.assignment.partition.clone()
     }

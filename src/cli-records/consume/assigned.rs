@@ -1,23 +1,21 @@
 //! `consume` without a group: reads the partitions and offsets given on the command line.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::runtime::Runtime;
-use klamm_client::{Assignment, ClientConfig, Consumer, ConsumerEvent, Fetched};
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_client::{Assignment, ClientConfig, ConsumerEvent, Fetched};
+use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
 use super::filter::Filter;
+use super::held::Order;
 use super::pipeline::Pipeline;
-use super::print::{Printer, ReportedRecords};
+use super::print::Printer;
 use super::range::Range;
+use super::reader::{Cursors, Next, Reader, advance, from_beginning};
+use super::single::RecordPrinter;
 use super::source::{Source, Span, is_among};
-use super::tail::Tail;
-use super::{Args, Interrupt, Notices, ReadOptions, read_options};
+use super::{Args, ReadOptions, read_options};
 
 /// How often a following consumer checks its topics for new partitions, and how long it waits for the response.
 const METADATA_REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -25,76 +23,26 @@ const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(
     args: &Args,
-    mut config: ClientConfig,
+    config: ClientConfig,
     printer: &mut Printer,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let clock: Arc<dyn Clock> = SystemClock::new();
     for name in &config.group_only_properties {
         output.warn(format_args!("{name} has no effect without '-g GROUP'"));
     }
-    if args.connection.timeout.is_given {
-        config.client.leader_timeout = Some(args.connection.timeout.time);
-    }
-    config.consumer.retries_forever = !args.connection.timeout.is_given;
-    let read_options = read_options(args, clock.now_ms())?;
+    let read_options = read_options(args, SystemClock::new().now_ms())?;
     printer.selection.filters.extend(read_options.range.window().map(Filter::Timestamp));
     if printer.is_done() {
         return Ok(Exit::Done);
     }
-    let runtime = Runtime::new(2)?;
-    let _inside = runtime.enter();
-    let notices = Notices::new(&config.client, None);
-    let source = match args.connection.target()? {
-        Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
-        Target::Dir(dir) => Source::directory(&dir, config.consumer.isolation, Arc::clone(&clock))?,
-    };
-    let mut work = Reader {
-        runtime: &runtime,
-        source,
-        interrupt: Interrupt::listen(&runtime, false),
-        idle: args.idle,
-        idle_since: clock.elapsed(),
-        clock,
-        notices,
-        skipped: Vec::new(),
-        output,
-    };
-    let outcome = work.run(&read_options, printer);
-    let flushed = work.output.flush_all();
-    let exit = if work.interrupt.is_set() { Exit::Interrupted } else { work.notices.exit() };
-    runtime.shutdown_timeout(Duration::ZERO);
-    outcome?;
-    flushed?;
-    Ok(exit)
+    Reader::run(&args.connection, config, output, |reader| {
+        reader.idle = args.idle;
+        reader.consume(&read_options, printer)
+    })
 }
-
-struct Reader<'a> {
-    runtime: &'a Runtime,
-    source: Source,
-    clock: Arc<dyn Clock>,
-    interrupt: Arc<Interrupt>,
-    idle: Option<Duration>,
-    /// When records were last printed.
-    idle_since: Duration,
-    notices: Notices,
-    /// Partitions that were offline at startup and are not read.
-    skipped: Vec<TopicPartition>,
-    output: &'a mut Output,
-}
-
-enum Next {
-    ConsumerEvent(ConsumerEvent),
-    /// A metadata refresh is due.
-    Time,
-    Stop,
-}
-
-/// The position of each partition; `None` if it has ended or failed.
-type Cursors = BTreeMap<TopicPartition, Option<Assignment>>;
 
 impl Reader<'_> {
-    fn run(&mut self, read_options: &ReadOptions, printer: &mut Printer) -> anyhow::Result<()> {
+    fn consume(&mut self, read_options: &ReadOptions, printer: &mut Printer) -> anyhow::Result<()> {
         let mut found =
             self.runtime.block_on(self.source.partitions(&read_options.topics, &read_options.partitions))?;
         if let Source::Directory { directory, .. } = &self.source {
@@ -137,11 +85,7 @@ impl Reader<'_> {
         {
             return offline.into_keys().map(|partition| from_beginning(partition, Uuid::default())).collect();
         }
-        for (partition, error) in offline {
-            self.output.error(error);
-            self.notices.fail();
-            self.skipped.push(partition);
-        }
+        self.skip(offline);
         Vec::new()
     }
 
@@ -152,9 +96,7 @@ impl Reader<'_> {
         assignments: Vec<Assignment>,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
-        let mut cursors: Cursors =
-            assignments.iter().map(|one| (one.partition.clone(), Some(one.clone()))).collect();
-        cursors.extend(self.skipped.iter().map(|partition| (partition.clone(), None)));
+        let mut cursors = self.cursors(&assignments);
         let mut consumer = self.start(assignments)?;
         let mut refresh_at =
             if read_options.ends { Duration::MAX } else { self.clock.elapsed() + METADATA_REFRESH_INTERVAL };
@@ -170,7 +112,7 @@ impl Reader<'_> {
                 // Messages follow the records that were fetched before them.
                 _ => self.print_while(&mut pipeline, printer, |pipeline| !pipeline.is_empty())?,
             }
-            match ready.map_or_else(|| self.wait(&mut consumer, refresh_at), Ok)? {
+            match ready.map_or_else(|| self.wait(&mut consumer, refresh_at, std::future::pending()), Ok)? {
                 _ if printer.is_done() => break,
                 Next::ConsumerEvent(pulled) => {
                     if let ConsumerEvent::Data(fetched) = &pulled {
@@ -195,16 +137,6 @@ impl Reader<'_> {
             }
         }
         Ok(())
-    }
-
-    fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
-        self.idle_since = self.clock.elapsed();
-        self.source.start(assignments)
-    }
-
-    fn print(&mut self, fetched: &Fetched, printer: &mut Printer) -> anyhow::Result<()> {
-        let printed = printer.print(fetched, self.output);
-        printed.map_err(|error| self.notices.explain(error, fetched, self.output))
     }
 
     fn submit(
@@ -237,44 +169,6 @@ impl Reader<'_> {
         }
         self.idle_since = self.clock.elapsed();
         Ok(())
-    }
-
-    fn next(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
-        self.ready(consumer, refresh_at).map_or_else(|| self.wait(consumer, refresh_at), Ok)
-    }
-
-    fn ready(&self, consumer: &mut Consumer, refresh_at: Duration) -> Option<Next> {
-        if self.interrupt.is_set() {
-            return Some(Next::Stop);
-        }
-        if self.clock.elapsed() >= refresh_at {
-            return Some(Next::Time);
-        }
-        consumer.try_next().map(Next::ConsumerEvent)
-    }
-
-    /// Flushes stdout before blocking.
-    fn wait(&mut self, consumer: &mut Consumer, refresh_at: Duration) -> anyhow::Result<Next> {
-        self.output.flush_all()?;
-        let idle_at = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
-        let Self { runtime, clock, interrupt, output, .. } = self;
-        runtime.block_on(async {
-            tokio::select! {
-                biased;
-                pulled = consumer.next() => Ok(pulled.map_or(Next::Stop, Next::ConsumerEvent)),
-                () = interrupt.wait() => Ok(Next::Stop),
-                closed = output.closed() => Err(closed.into()),
-                () = clock.wait_until(idle_at), if idle_at != Duration::MAX => Ok(Next::Stop),
-                () = clock.wait_until(refresh_at), if refresh_at != Duration::MAX => Ok(Next::Time),
-            }
-        })
-    }
-
-    fn report(&mut self, pulled: &ConsumerEvent) {
-        self.notices.report(pulled, self.output);
-        if matches!(pulled, ConsumerEvent::Data(_)) {
-            self.idle_since = self.clock.elapsed();
-        }
     }
 
     /// Adds new partitions, and removes those that a recreated topic no longer has. Returns whether anything changed.
@@ -313,30 +207,8 @@ impl Reader<'_> {
         count: usize,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
-        let back = Range::before_end(i64::try_from(count).unwrap_or(i64::MAX));
-        let spans = self.runtime.block_on(self.source.spans(found.to_vec(), &back))?;
-        let (mut tail, mut reported) = (Tail::new(count), ReportedRecords::new());
-        let bounds = |span: &Span| (span.partition.clone(), (span.earliest, span.latest));
-        let bounds: BTreeMap<_, _> = spans.iter().map(bounds).collect();
-        let mut round: Vec<Assignment> =
-            spans.iter().map(|span| span.assignment(span.start, Some(span.latest))).collect();
-        while !round.is_empty() && !self.interrupt.is_set() {
-            tail.begin(round.iter().map(|assignment| assignment.partition.clone()));
-            self.collect((&mut tail, &mut reported), round.clone(), printer)?;
-            round.retain_mut(|assignment| {
-                let &(earliest, latest) = bounds.get(&assignment.partition).unwrap_or(&(0, 0));
-                match tail.earlier_start(assignment, earliest, latest) {
-                    Some(start) => {
-                        assignment.start = start;
-                        true
-                    }
-                    None => false,
-                }
-            });
-        }
-        for fetched in tail.into_fetched() {
-            self.print(&fetched, printer)?;
-        }
+        let mut spans = self.runtime.block_on(self.source.spans(found.to_vec(), &Range::default()))?;
+        self.print_last(&mut spans, count, Order::Timestamp, &mut RecordPrinter::new(printer))?;
         if read_options.ends || printer.is_done() {
             return Ok(());
         }
@@ -345,50 +217,5 @@ impl Reader<'_> {
             spans.iter().map(|span| span.assignment(span.latest, None)).collect(),
             printer,
         )
-    }
-
-    fn collect(
-        &mut self,
-        (tail, reported): (&mut Tail, &mut ReportedRecords),
-        round: Vec<Assignment>,
-        printer: &mut Printer,
-    ) -> anyhow::Result<()> {
-        let mut consumer = self.start(round)?;
-        while let Next::ConsumerEvent(pulled) = self.next(&mut consumer, Duration::MAX)? {
-            if let ConsumerEvent::Data(fetched) = &pulled {
-                let taken = printer.collect(fetched, (tail, reported), self.output);
-                taken.map_err(|error| self.notices.explain(error, fetched, self.output))?;
-            }
-            self.report(&pulled);
-        }
-        Ok(())
-    }
-}
-
-fn from_beginning(partition: TopicPartition, topic_id: Uuid) -> Assignment {
-    Assignment { partition, topic_id, start: 0, start_epoch: None, end: None }
-}
-
-/// Updates `cursors` so that a new consumer would resume at the current one's position.
-fn advance(cursors: &mut Cursors, pulled: ConsumerEvent) {
-    let (partition, (start, epoch)) = match pulled {
-        ConsumerEvent::Data(fetched) => {
-            let Ok(topic) = TopicName::new(&fetched.topic) else { return };
-            (TopicPartition::new(topic, fetched.partition), fetched.next_position())
-        }
-        ConsumerEvent::PositionReset { partition, to, .. } => (partition, (to, -1)),
-        ConsumerEvent::TopicRecreated { partition, topic_id } => {
-            return drop(cursors.insert(partition.clone(), Some(from_beginning(partition, topic_id))));
-        }
-        ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
-            return drop(cursors.insert(partition, None));
-        }
-        ConsumerEvent::Delayed(..)
-        | ConsumerEvent::Warning(..)
-        | ConsumerEvent::Damage(..)
-        | ConsumerEvent::Failure(..) => return,
-    };
-    if let Some(Some(cursor)) = cursors.get_mut(&partition) {
-        (cursor.start, cursor.start_epoch) = (start, Some(epoch).filter(|epoch| *epoch >= 0));
     }
 }

@@ -9,71 +9,86 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_cli_base::directory::{Directory, PartitionReader, added_readers, note_whole_topics};
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 use klamm_types::{Clock, task};
 use tokio::sync::mpsc;
 
+use super::watch::{Changes, Watch};
+
 const READ_BYTES: usize = 1 << 20;
-/// How often the directory is polled for new records.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The capacity of the channel to the printer, in events.
 const WAITING_MAX: usize = 4;
 
-/// Starts reading on the current runtime.
+/// Starts reading on the current runtime, at most `bytes_max` of a partition at a time.
 pub(super) fn start(
     directory: Arc<Directory>,
     assignments: Vec<Assignment>,
+    bytes_max: usize,
     is_committed_only: bool,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
-    let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES);
+    let follows = assignments.iter().any(|assignment| assignment.end.is_none());
+    let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES.min(bytes_max));
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
     let (tell, pulled) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
-    task::spawn(run(readers, is_committed_only, clock, tell));
+    task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), tell));
     Ok(Consumer::from_channel(pulled, count))
 }
 
+/// Reads the partitions in turn. One that has reached the end of its log is left alone until its files change.
 async fn run(
     mut readers: Vec<PartitionReader>,
     is_committed_only: bool,
-    clock: Arc<dyn Clock>,
+    mut watch: Option<Watch>,
     tell: mpsc::Sender<ConsumerEvent>,
 ) {
+    // The watches precede the first read, so that no write falls between the two.
+    if let Some(watch) = &mut watch {
+        readers.iter().for_each(|reader| watch.add_partition(reader.dir()));
+    }
+    let mut due = Changes::Unknown;
     while !readers.is_empty() {
-        let mut has_read = false;
         let mut still = Vec::with_capacity(readers.len());
-        let mut recreated = BTreeSet::new();
+        let (mut unfinished, mut recreated) = (BTreeSet::new(), BTreeSet::new());
         for mut reader in readers {
+            if !due.includes(reader.dir()) {
+                still.push(reader);
+                continue;
+            }
+            // Reserved first, so that whatever is read reaches a consumer that closes in the meantime.
+            let Ok(slot) = tell.reserve().await else { return };
             let Some(pulled) = reader.next(is_committed_only) else {
                 still.push(reader);
                 continue;
             };
-            has_read = true;
             if let ConsumerEvent::TopicRecreated { partition, .. } = &pulled {
                 recreated.insert(partition.topic.clone());
             }
             if !matches!(pulled, ConsumerEvent::Ended(_) | ConsumerEvent::Failed(..)) {
+                unfinished.insert(reader.dir().to_owned());
                 still.push(reader);
             }
-            if tell.send(pulled).await.is_err() {
-                return;
-            }
+            slot.send(pulled);
         }
         readers = still;
+        let Some(watch) = &mut watch else { continue };
         for topic in recreated {
-            let added = added_readers(&topic, &readers);
-            readers.extend(added);
-        }
-        if !has_read {
-            tokio::select! {
-                () = clock.wait(POLL_INTERVAL) => {}
-                () = tell.closed() => return,
+            for added in added_readers(&topic, &readers) {
+                watch.add_partition(added.dir());
+                unfinished.insert(added.dir().to_owned());
+                readers.push(added);
             }
         }
+        if readers.is_empty() {
+            return;
+        }
+        due = tokio::select! {
+            changes = watch.changes(unfinished) => changes,
+            () = tell.closed() => return,
+        };
     }
 }

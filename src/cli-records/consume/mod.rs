@@ -5,40 +5,41 @@
 //! compaction gaps.
 
 mod assigned;
+pub(crate) mod backward;
 mod directory;
 mod filter;
+pub(crate) mod flags;
 mod group;
+pub(crate) mod held;
 mod interrupt;
 mod joining;
 mod notices;
 mod pipeline;
 mod positions;
 mod print;
-mod range;
-mod source;
+pub(crate) mod range;
+pub(crate) mod reader;
+pub(crate) mod single;
+pub(crate) mod source;
 mod subscription;
-mod tail;
+pub(crate) mod watch;
 
 use std::time::Duration;
 
-use filter::Filter;
+use flags::{FilterFlags, FormatFlags};
 pub(crate) use interrupt::Interrupt;
 pub(crate) use joining::{GroupSession, membership_failure, next_event};
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
-use klamm_cli_base::format::escape::unescape;
-use klamm_cli_base::format::output::OutputFormat;
-use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoder, RegistryArgs};
+use klamm_cli_base::schemas::RegistryArgs;
 use klamm_client::IsolationLevel;
 use klamm_types::{TopicName, parse_duration};
 pub(crate) use notices::Notices;
+use print::Printer;
 pub(crate) use print::RecordFormat;
-use print::{Printer, Selection};
 use range::Range;
 pub(crate) use source::read_to_end;
 pub(crate) use subscription::{partitions_of, subscription};
@@ -116,45 +117,11 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     idle: Option<Duration>,
 
-    /// Print records using a format string; 'json' is the same as --json
-    #[arg(short = 'f', long, value_name = "FORMAT", conflicts_with = "json")]
-    format: Option<String>,
+    #[command(flatten)]
+    format: FormatFlags,
 
-    /// The delimiter to print after each record; may be empty. Escapes: \n \t \r \0 \xNN
-    #[arg(short = 'D', long, value_name = "DELIMITER", default_value = "\\n", conflicts_with_all = ["format", "json"])]
-    delimiter: String,
-
-    /// Print the key first, followed by this delimiter
-    #[arg(short = 'K', long, value_name = "DELIMITER", conflicts_with_all = ["format", "json"])]
-    key_delimiter: Option<String>,
-
-    /// Print NULL for a null key or value
-    #[arg(short = 'Z', long)]
-    null: bool,
-
-    /// Print one JSON object per line; bytes that are not UTF-8 are base64-encoded
-    #[arg(long, short_alias = 'J')]
-    json: bool,
-
-    /// Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string.
-    /// 'klamm produce --json' reads it back
-    #[arg(long, conflicts_with_all = ["format", "delimiter", "key_delimiter"])]
-    json_values: bool,
-
-    /// Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If
-    /// repeated, all patterns must match
-    #[arg(long, value_name = "PATTERN")]
-    grep: Vec<String>,
-
-    /// Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the
-    /// value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also
-    /// available. If repeated, all conditions must be true
-    #[arg(long = "where", value_name = "CONDITION")]
-    conditions: Vec<String>,
-
-    /// Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes
-    #[arg(long)]
-    raw: bool,
+    #[command(flatten)]
+    filters: FilterFlags,
 
     /// Flush the output after each record
     #[arg(short, long)]
@@ -183,13 +150,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.uncommitted {
         config.consumer.isolation = IsolationLevel::ReadUncommitted;
     }
-    let mut printer = printer(args, output.is_terminal() && !args.raw)?;
+    let mut printer = printer(args, output.is_terminal())?;
     // The printing thread fetches schemas between records, on this runtime.
     let asking = Runtime::new(1)?;
-    if args.registry.named().is_some() || !args.conditions.is_empty() {
-        let found = asking.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
-        let registry = found.named().map(|_| found.registry(&config)).transpose()?;
-        printer.decoder = registry.map(|registry| Decoder::new(registry, asking.handle().clone()));
+    if args.registry.named().is_some() || args.filters.has_conditions() {
+        printer.decoder = flags::decoder(&args.registry, &args.connection, &config, &asking, output)?;
     }
     let group_id = args.group.clone().or_else(|| config.group.id.clone());
     let group = group_id.as_deref();
@@ -247,33 +212,8 @@ fn last(text: &str) -> Result<usize, String> {
     count.parse().map_err(|_| "expected a number of records".to_owned())
 }
 
-fn printer(args: &Args, escapes: bool) -> anyhow::Result<Printer> {
-    let record_format = if args.json_values {
-        RecordFormat::JsonValues { is_for_terminal: false }
-    } else if args.json || args.format.as_deref() == Some(JSON) {
-        RecordFormat::Json
-    } else if let Some(format) = &args.format {
-        if has_no_verb(format) {
-            return Err(usage(format!(
-                "'--format {format}': the format has no % directive, so every record would print as {format}; use \
-                 '{JSON}' or a format string such as '%k: %s\\n'"
-            )));
-        }
-        let format = OutputFormat::compile(format, args.null);
-        RecordFormat::Format(format.map_err(|error| usage(format!("'--format': {error}")))?)
-    } else {
-        let bytes =
-            |flag: &str, text: &str| unescape(text).map_err(|error| usage(format!("'--{flag}': {error}")));
-        let delimiter = bytes("delimiter", &args.delimiter)?;
-        let key = args.key_delimiter.as_deref().map(|text| bytes("key-delimiter", text)).transpose()?;
-        RecordFormat::Format(OutputFormat::delimited(&delimiter, key.as_deref(), args.null))
-    };
-    let filters = args.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
-    let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
-    let selection =
-        Selection { filters, conditions: Conditions::compile(&args.conditions)?, has_skipped: false };
-    let record_format = if escapes { record_format.for_terminal() } else { record_format };
-    let mut printer = Printer::new(record_format, selection, args.count.unwrap_or(u64::MAX));
+fn printer(args: &Args, is_terminal: bool) -> anyhow::Result<Printer> {
+    let mut printer = flags::printer(&args.format, &args.filters, args.count, is_terminal)?;
     printer.is_unbuffered = args.unbuffered;
     printer.reading.shows_control = args.control_records;
     Ok(printer)

@@ -1,6 +1,5 @@
 //! Filters and formats records, and writes them to stdout in large chunks.
 
-use std::collections::BTreeSet;
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -18,7 +17,6 @@ use klamm_types::{Clock as _, SystemClock};
 use parking_lot::Mutex;
 
 use super::filter::Filter;
-use super::tail::Tail;
 use crate::audit::Tally;
 
 /// The size of a write to stdout.
@@ -64,7 +62,7 @@ impl RecordFormat {
     }
 
     /// Like `write`. `is_decoded` says whether the key and the value are JSON decoded with a schema.
-    fn write_decoded(
+    pub(super) fn write_decoded(
         &self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
         is_decoded: (bool, bool),
@@ -135,7 +133,7 @@ impl Selection {
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.
-    fn skip(
+    pub(super) fn skip(
         &mut self,
         fetched: &Fetched,
         offset: i64,
@@ -154,9 +152,6 @@ impl Selection {
         Ok(())
     }
 }
-
-/// The records that `--tail` has already reported, since it may read a record several times.
-pub(super) type ReportedRecords = BTreeSet<(Arc<str>, i32, i64)>;
 
 #[derive(Debug)]
 pub(super) enum PrintError {
@@ -277,31 +272,6 @@ impl Printer {
         })?;
         selection.conditions.not_json = not_json;
         Ok(position)
-    }
-
-    /// Passes the selected records to `tail`.
-    pub(super) fn collect(
-        &mut self,
-        fetched: &Fetched,
-        (tail, reported): (&mut Tail, &mut ReportedRecords),
-        output: &mut Output,
-    ) -> Result<(), PrintError> {
-        let Self { selection, reading, decoder, .. } = self;
-        tail.take(fetched, reading, |record| {
-            let decoded = if selection.is_all() { Decoded::default() } else { decode(decoder, record)? };
-            let not_json = selection.conditions.not_json;
-            let selected = selection.has(&fetched.topic, &decoded.over(record));
-            if selected.is_ok() && selection.conditions.not_json == not_json {
-                return Ok(selected == Ok(true));
-            }
-            let is_new = reported.insert((Arc::clone(&fetched.topic), fetched.partition, record.offset.0));
-            match selected {
-                _ if !is_new => selection.conditions.not_json = not_json,
-                Err(error) => selection.skip(fetched, record.offset.0, error, output)?,
-                Ok(_) => {}
-            }
-            Ok(false)
-        })
     }
 
     /// The fast path: only the value and a delimiter.

@@ -11,7 +11,7 @@
 use klamm_types::{UnitError, parse_time};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Start {
+pub(crate) enum Start {
     /// This many offsets after the log start offset.
     AfterBeginning(i64),
     /// This many offsets before the end.
@@ -32,7 +32,7 @@ pub(super) enum End {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Range {
+pub(crate) struct Range {
     pub(super) start: Start,
     /// `None` follows the log.
     pub(super) end: Option<End>,
@@ -47,9 +47,9 @@ impl Default for Range {
 const EXPECTED: &str = "expected beginning, end, N, -N, N:M, @TIME or @TIME:@TIME";
 
 impl Range {
-    /// The last `count` offsets.
-    pub(super) fn before_end(count: i64) -> Self {
-        Self { start: Start::BeforeEnd(count), end: None }
+    /// From `start` on, without an end.
+    pub(crate) fn beginning_at(start: Start) -> Self {
+        Self { start, end: None }
     }
 
     /// Parses all `-o` flags together.

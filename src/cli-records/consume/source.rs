@@ -17,29 +17,30 @@ use klamm_client::{
     Topics,
 };
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_record::BatchHeader;
+use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::directory;
 use super::range::Range;
 
-pub(super) enum Source {
+pub(crate) enum Source {
     Cluster { cluster: Cluster, options: ConsumerOptions },
     Directory { directory: Arc<Directory>, is_committed_only: bool, clock: Arc<dyn Clock> },
 }
 
 /// A partition's available offsets (`earliest..latest`) and the requested part of them.
-pub(super) struct Span {
-    pub(super) partition: TopicPartition,
+pub(crate) struct Span {
+    pub(crate) partition: TopicPartition,
     /// Zero if unknown.
     topic_id: Uuid,
-    pub(super) earliest: i64,
-    pub(super) latest: i64,
-    pub(super) start: i64,
-    pub(super) end: Option<i64>,
+    pub(crate) earliest: i64,
+    pub(crate) latest: i64,
+    pub(crate) start: i64,
+    pub(crate) end: Option<i64>,
 }
 
 impl Span {
-    pub(super) fn assignment(&self, start: i64, end: Option<i64>) -> Assignment {
+    pub(crate) fn assignment(&self, start: i64, end: Option<i64>) -> Assignment {
         Assignment {
             partition: self.partition.clone(),
             topic_id: self.topic_id,
@@ -51,7 +52,7 @@ impl Span {
 }
 
 /// Whether a partition is in one of the inclusive `ranges`. An empty list selects all.
-pub(super) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
+pub(crate) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
     ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&partition))
 }
 
@@ -76,13 +77,13 @@ pub(crate) async fn read_to_end(
 }
 
 impl Source {
-    pub(super) async fn cluster(list: &str, config: ClientConfig) -> anyhow::Result<Self> {
+    pub(crate) async fn cluster(list: &str, config: ClientConfig) -> anyhow::Result<Self> {
         let bootstrap = Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
         let cluster = Cluster::connect(bootstrap, config.client).await?;
         Ok(Self::Cluster { cluster, options: config.consumer })
     }
 
-    pub(super) fn directory(
+    pub(crate) fn directory(
         dir: &Path,
         isolation: IsolationLevel,
         clock: Arc<dyn Clock>,
@@ -93,7 +94,7 @@ impl Source {
     }
 
     /// The partitions of `topics` in the inclusive `ranges`, or all if there are no ranges.
-    pub(super) async fn partitions(
+    pub(crate) async fn partitions(
         &self,
         topics: &[TopicName],
         ranges: &[(i32, i32)],
@@ -129,7 +130,7 @@ impl Source {
     }
 
     /// Those of `partitions` whose log directories are offline, each with its error.
-    pub(super) async fn offline(
+    pub(crate) async fn offline(
         &self,
         partitions: &[TopicPartition],
     ) -> BTreeMap<TopicPartition, ClientError> {
@@ -147,7 +148,7 @@ impl Source {
     }
 
     /// The current id and partition count of each topic that exists. Empty for a directory, or if the request fails.
-    pub(super) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
+    pub(crate) async fn partition_counts(&self, topics: &[TopicName]) -> Vec<(TopicName, Uuid, i32)> {
         let Self::Cluster { cluster, .. } = self else { return Vec::new() };
         let names: Vec<&str> = topics.iter().map(TopicName::as_str).collect();
         let Ok(metadata) = cluster.metadata(Topics::Named { names: &names, create: false }).await else {
@@ -161,7 +162,7 @@ impl Source {
     }
 
     /// Looks up each partition's offsets and resolves `range` against them.
-    pub(super) async fn spans(
+    pub(crate) async fn spans(
         &self,
         partitions: Vec<TopicPartition>,
         range: &Range,
@@ -187,19 +188,62 @@ impl Source {
                 Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied().flatten()))
             };
             let (start, end) = range.resolve(earliest, latest, first_at)?;
-            let topic_id = topic_ids.get(&partition.topic).copied().unwrap_or_default();
+            let topic_id = match self {
+                Self::Cluster { .. } => topic_ids.get(&partition.topic).copied(),
+                Self::Directory { directory, .. } => {
+                    directory.log(&partition)?.and_then(|log| log.topic_id().ok().flatten())
+                }
+            };
+            let topic_id = topic_id.unwrap_or_default();
             Ok(Span { partition, topic_id, earliest, latest, start, end })
         };
         partitions.into_iter().map(span).collect()
     }
 
-    pub(super) fn start(&self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+    pub(crate) fn start(&self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
+        self.start_limited(assignments, i32::MAX)
+    }
+
+    /// Like [`Self::start`], but reads at most `bytes_max` of a partition at a time, or one batch.
+    pub(crate) fn start_limited(
+        &self,
+        assignments: Vec<Assignment>,
+        bytes_max: i32,
+    ) -> anyhow::Result<Consumer> {
         match self {
-            Self::Cluster { cluster, options } => Ok(Consumer::start(cluster, options, assignments)),
+            Self::Cluster { cluster, options } => {
+                let partition_bytes_max = options.partition_bytes_max.min(bytes_max);
+                Ok(Consumer::start(
+                    cluster,
+                    &ConsumerOptions { partition_bytes_max, ..options.clone() },
+                    assignments,
+                ))
+            }
             Self::Directory { directory, is_committed_only, clock } => {
-                directory::start(Arc::clone(directory), assignments, *is_committed_only, Arc::clone(clock))
+                let bytes_max = usize::try_from(bytes_max)?;
+                directory::start(
+                    Arc::clone(directory),
+                    assignments,
+                    bytes_max,
+                    *is_committed_only,
+                    Arc::clone(clock),
+                )
             }
         }
+    }
+
+    /// If a read of `partition` up to `end` has stopped at `position` because a transaction is open, the offset at
+    /// which it can resume. A broker's end offset is the last stable offset, so this happens only in a directory.
+    pub(crate) fn open_transaction(
+        &self,
+        partition: &TopicPartition,
+        position: i64,
+        end: i64,
+    ) -> Option<i64> {
+        let Self::Directory { directory, is_committed_only: true, .. } = self else { return None };
+        let log = directory.log(partition).ok()??;
+        let bytes = log.cursor(Offset(position)).read_intact(1, Offset(end), drop).ok()??;
+        BatchHeader::parse(&bytes).ok()?.is_transactional().then_some(position)
     }
 
     async fn offsets(

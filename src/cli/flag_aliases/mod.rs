@@ -4,6 +4,7 @@
 //! It is applied only to a command line that failed to parse, so it cannot change the meaning of klamm's own flags.
 
 mod table;
+mod tail;
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -13,7 +14,9 @@ use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
 use table::Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
 use table::{FILE, look_up};
+pub(crate) use tail::with_tail_habits;
 
+/// Returns the translated command line, or `None` if there is nothing to translate. Fails
 /// if a flag has no equivalent.
 pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
     let mut tree = tree.clone();

@@ -162,6 +162,11 @@ impl Consumer {
         pulled
     }
 
+    /// Stops reading. The events that are already queued can still be taken.
+    pub fn close(&mut self) {
+        self.pulled.close();
+    }
+
     /// Whether every partition has ended or failed.
     #[must_use]
     pub fn is_over(&self) -> bool {

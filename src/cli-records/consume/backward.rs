@@ -1,0 +1,156 @@
+//! Reads partitions from their ends toward their beginnings, for the last records that a filter selects.
+//!
+//! A log can only be read forward, so each round reads the range of offsets before the previous one. The ranges grow
+//! geometrically: no record is read twice, and at most four times as many are read as necessary.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_client::{Assignment, ConsumerEvent, Fetched};
+
+use super::held::{Added, Held, Order, Place, place_of};
+use super::reader::{Next, Reader};
+use super::single::RecordPrinter;
+use super::source::Span;
+
+/// Each round multiplies the number of offsets read by this.
+const GROWTH: i64 = 4;
+
+pub(crate) struct Backward {
+    /// The partitions that the next round reads.
+    windows: BTreeMap<Place, Window>,
+    /// The number of offsets that each has been read for by the end of the next round.
+    reach: i64,
+}
+
+/// The offsets of one partition in the current round.
+pub(crate) struct Window {
+    assignment: Assignment,
+    /// No round goes below this offset.
+    first: i64,
+    /// The offset after the last data of this round.
+    position: i64,
+    /// The records selected in all rounds, and in those before this one.
+    pub(crate) selected: u64,
+    selected_before: u64,
+    /// The highest timestamp of this round.
+    newest_ms: Option<i64>,
+}
+
+impl Backward {
+    /// The first round reads the last `reach` offsets of each span.
+    pub(crate) fn new(spans: &[Span], reach: i64) -> Self {
+        let window = |span: &Span| {
+            let start = span.latest.saturating_sub(reach).max(span.start);
+            let window = Window {
+                assignment: span.assignment(start, Some(span.latest)),
+                first: span.start,
+                position: start,
+                selected: 0,
+                selected_before: 0,
+                newest_ms: None,
+            };
+            (start < span.latest).then(|| (place_of(&span.partition), window))
+        };
+        Self { windows: spans.iter().filter_map(window).collect(), reach }
+    }
+
+    /// Reads one round, and passes its data to `hold`. Returns `false` if nothing was left to read, or on a signal.
+    pub(crate) fn read(
+        &mut self,
+        reader: &mut Reader<'_>,
+        mut hold: impl FnMut(&mut Reader<'_>, &Fetched) -> anyhow::Result<Added>,
+    ) -> anyhow::Result<bool> {
+        if self.windows.is_empty() {
+            return Ok(false);
+        }
+        let mut consumer =
+            reader.start(self.windows.values().map(|window| window.assignment.clone()).collect())?;
+        let idle = reader.idle.take();
+        while let Next::ConsumerEvent(pulled) = reader.next(&mut consumer, Duration::MAX)? {
+            match &pulled {
+                ConsumerEvent::Data(fetched) => {
+                    let added = hold(reader, fetched)?;
+                    if let Some(window) =
+                        self.windows.get_mut(&(Arc::clone(&fetched.topic), fetched.partition))
+                    {
+                        window.position = fetched.next_position().0;
+                        window.selected += added.selected;
+                        window.newest_ms = window.newest_ms.max(added.newest_ms);
+                    }
+                }
+                // Retention has deleted everything before this round.
+                ConsumerEvent::PositionReset { partition, to, .. } => {
+                    if let Some(window) = self.windows.get_mut(&place_of(partition)) {
+                        (window.first, window.position) = (*to, *to);
+                    }
+                }
+                ConsumerEvent::Failed(partition, _) => drop(self.windows.remove(&place_of(partition))),
+                _ => {}
+            }
+            reader.report(&pulled);
+        }
+        reader.idle = idle;
+        Ok(!reader.interrupt.is_set())
+    }
+
+    /// Prepares the next round, for the partitions that `needs_more` accepts.
+    pub(crate) fn step(&mut self, mut needs_more: impl FnMut(&Place, &Window) -> bool) {
+        let size = self.reach.saturating_mul(GROWTH - 1);
+        self.reach = self.reach.saturating_mul(GROWTH);
+        self.windows
+            .retain(|place, window| window.assignment.start > window.first && needs_more(place, window));
+        for window in self.windows.values_mut() {
+            let end = window.assignment.start;
+            window.position = end.saturating_sub(size).max(window.first);
+            (window.assignment.start, window.assignment.end) = (window.position, Some(end));
+            (window.selected_before, window.newest_ms) = (window.selected, None);
+        }
+    }
+
+    /// Ends each span at an open transaction that this round has met, as a broker would. Returns whether an earlier
+    /// round has selected records beyond such an end.
+    fn end_at_open_transactions(&self, reader: &Reader<'_>, spans: &mut [Span]) -> bool {
+        let mut has_overshot = false;
+        for span in spans {
+            if let Some(window) = self.windows.get(&place_of(&span.partition))
+                && let Some(end) = window.assignment.end.filter(|end| window.position < *end)
+                && let Some(offset) = reader.source.open_transaction(&span.partition, window.position, end)
+            {
+                span.latest = offset;
+                has_overshot |= window.selected_before > 0;
+            }
+        }
+        has_overshot
+    }
+}
+
+impl Reader<'_> {
+    /// Prints the last `count` selected records of all `spans` together. Afterward, each span's `latest` is the offset
+    /// to follow it from.
+    pub(crate) fn print_last(
+        &mut self,
+        spans: &mut [Span],
+        count: usize,
+        order: Order,
+        printer: &mut RecordPrinter<'_>,
+    ) -> anyhow::Result<()> {
+        let mut held = Held::new(order, count);
+        let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
+        while backward.read(self, |reader, fetched| reader.hold(fetched, &mut held, printer))? {
+            if backward.end_at_open_transactions(self, spans) {
+                (held, backward) = (Held::new(order, count), Backward::new(spans, backward.reach));
+                continue;
+            }
+            let oldest_ms = held.oldest().filter(|_| held.is_full()).map(|rank| rank.time_ms);
+            backward.step(|place, window| {
+                let is_too_old =
+                    held.has_dropped(place) || (window.newest_ms.is_some() && window.newest_ms < oldest_ms);
+                window.selected < count as u64 && !(order == Order::Merged && is_too_old)
+            });
+            held.begin_earlier();
+        }
+        self.print_held(&mut held, printer, |_| true)
+    }
+}

@@ -1,0 +1,245 @@
+//! `klamm get`: prints the newest value of a key, or its history.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use clap::ColorChoice;
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::directory::with_findings;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::schemas::RegistryArgs;
+use klamm_client::Partitioner;
+use klamm_types::{TopicName, TopicPartition};
+
+use crate::consume::backward::Backward;
+use crate::consume::flags::{FilterFlags, FormatFlags};
+use crate::consume::held::{Held, Order, Place};
+use crate::consume::range::Range;
+use crate::consume::reader::Reader;
+use crate::consume::single::{Printing, RecordPrinter};
+use crate::consume::source::{Source, Span};
+use crate::tail::merge;
+use crate::tail::view::View;
+
+/// The number of offsets in the first round of reading backward.
+const FIRST_OFFSETS: i64 = 64;
+
+/// Print the newest value of a key.
+///
+/// get computes the key's partition as the Java client and 'klamm produce' do, and reads that partition backward from
+/// its end. Records of open and aborted transactions do not count. If the newest record is a tombstone, the key has no
+/// value.
+///
+/// The key is in another partition if its producer used another partitioner, or if the topic has gained partitions.
+/// Clients based on librdkafka, such as kcat, need '--partitioner crc32'; --all-partitions finds a key anywhere.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Formats are those of 'klamm consume'. With --schemas, a key that has a schema also matches the JSON that it decodes to;
+its partition cannot be computed from that, so add --all-partitions.
+
+Exit codes: 0 success, 1 failure, 3 damage was found, 4 the key has no value (with --all, no record), 130 interrupted.
+
+Examples:
+  klamm get users alice
+  klamm get users alice --all -f '%T{rfc3339} %s\\n'
+  klamm get users alice --all-partitions --json
+  klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
+pub struct Args {
+    /// The topic, or the partitions to search: users:0,2-4
+    #[arg(value_name = "TOPIC")]
+    topic: String,
+
+    /// The key to look for
+    #[arg(value_name = "KEY", allow_negative_numbers = true)]
+    key: std::ffi::OsString,
+
+    /// Print every record of the key, oldest first, including tombstones
+    #[arg(short, long)]
+    all: bool,
+
+    /// Search all partitions; the record with the highest timestamp is the newest
+    #[arg(short = 'A', long, conflicts_with_all = ["partitions", "partitioner"])]
+    all_partitions: bool,
+
+    /// Search these partitions: 0,2-4
+    #[arg(short, long, value_name = "LIST", conflicts_with = "partitioner")]
+    partitions: Option<String>,
+
+    /// The producer's partitioner: murmur2 (as in the Java client), crc32 (as in librdkafka); with random or
+    /// round-robin, all partitions are searched
+    #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES)]
+    partitioner: Option<String>,
+
+    /// How KEY is written
+    #[arg(long, value_name = "ENCODING", default_value = "text")]
+    key_encoding: KeyEncoding,
+
+    #[command(flatten)]
+    format: FormatFlags,
+
+    /// Also consider records of open and aborted transactions (isolation.level=read_uncommitted)
+    #[arg(long)]
+    uncommitted: bool,
+
+    #[command(flatten)]
+    registry: RegistryArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum KeyEncoding {
+    Text,
+    Hex,
+    Base64,
+}
+
+/// What to look for, and where.
+struct Search {
+    topic: TopicName,
+    key: Vec<u8>,
+    /// Inclusive ranges; none means all.
+    ranges: Vec<(i32, i32)>,
+    /// Narrows the search to the key's partition.
+    partitioner: Option<Partitioner>,
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let search = search(args)?;
+    let printing = Printing {
+        format: &args.format,
+        filters: &FilterFlags::default(),
+        registry: &args.registry,
+        connection: &args.connection,
+        count: None,
+        is_uncommitted: args.uncommitted,
+        is_for_people: args.format.is_default() && output.is_terminal(),
+    };
+    let mut absence = None;
+    let exit = printing.run(output, |reader, printer| {
+        printer.key = Some(search.key.clone());
+        let (partitions, hint) = partitions(&search, reader, printer)?;
+        let mut spans = reader.runtime.block_on(reader.source.spans(partitions, &Range::default()))?;
+        let tombstone = if args.all {
+            if printing.is_for_people {
+                printer.layout = Some(View::new(&spans, false, ColorChoice::Auto).into_layout());
+            }
+            merge::print_all(&mut spans, reader, printer).map(|()| None)?
+        } else {
+            print_newest(&spans, reader, printer)?
+        };
+        let key = args.key.display();
+        absence = (printer.printed() == 0).then(|| match tombstone {
+            Some(place) => format!("key {key} was deleted: its newest record, {place}, is a tombstone"),
+            None => format!("key {key} is not in {hint}"),
+        });
+        Ok(())
+    })?;
+    // If records could not be read, the key may be among them.
+    match (with_findings(exit), absence) {
+        (Exit::Done, Some(absence)) => {
+            output.info(absence);
+            Ok(Exit::Condition)
+        }
+        (exit, _) => Ok(exit),
+    }
+}
+
+fn search(args: &Args) -> anyhow::Result<Search> {
+    let (name, own) =
+        args.topic.split_once(':').map_or((&*args.topic, None), |(name, own)| (name, Some(own)));
+    let topic = TopicName::new(name).map_err(|error| usage(error.to_string()))?;
+    if own.is_some() && (args.partitions.is_some() || args.all_partitions || args.partitioner.is_some()) {
+        return Err(usage(format!(
+            "{} already selects the partitions to search: use {name} alone",
+            args.topic
+        )));
+    }
+    let ranges = own.or(args.partitions.as_deref()).map(parse_ranges).transpose().map_err(usage)?;
+    let partitioner = match &args.partitioner {
+        _ if ranges.is_some() || args.all_partitions => None,
+        Some(name) => Some(name.parse().map_err(usage)?),
+        None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
+    };
+    let key = decode_key(args.key.as_encoded_bytes(), args.key_encoding)
+        .ok_or_else(|| usage(format!("the key {} is not what '--key-encoding' says", args.key.display())))?;
+    Ok(Search { topic, key, ranges: ranges.unwrap_or_default(), partitioner })
+}
+
+fn decode_key(text: &[u8], encoding: KeyEncoding) -> Option<Vec<u8>> {
+    match encoding {
+        KeyEncoding::Text => Some(text.to_vec()),
+        KeyEncoding::Base64 => STANDARD.decode(text).ok(),
+        KeyEncoding::Hex if text.len().is_multiple_of(2) && text.iter().all(u8::is_ascii_hexdigit) => {
+            let escapes = text.chunks(2).map(|pair| format!("\\x{}", String::from_utf8_lossy(pair)));
+            unescape(&escapes.collect::<String>()).ok()
+        }
+        KeyEncoding::Hex => None,
+    }
+}
+
+/// The partitions to search, and how to describe them if the key is not there.
+fn partitions(
+    search: &Search,
+    reader: &mut Reader<'_>,
+    printer: &RecordPrinter<'_>,
+) -> anyhow::Result<(Vec<TopicPartition>, String)> {
+    let Search { topic, key, ranges, partitioner } = search;
+    let mut found = reader.runtime.block_on(reader.source.partitions(std::slice::from_ref(topic), ranges))?;
+    // Without the metadata log, the number of partitions is unknown.
+    let is_count_known =
+        !matches!(&reader.source, Source::Directory { directory, .. } if directory.image().is_none());
+    let partitioner = partitioner.filter(|_| found.len() > 1 && is_count_known);
+    let mut described =
+        format!("{}topic {topic}", if ranges.is_empty() { "" } else { "these partitions of " });
+    if let Some(index) = partitioner.and_then(|partitioner| partitioner.partition_of(key, found.len())) {
+        found = vec![found.swap_remove(index)];
+        let schema = if printer.has_decoder() { ", the key has a schema," } else { "" };
+        described = format!(
+            "its partition, {}; if the producer used another partitioner{schema} or the topic has gained partitions, \
+             search with '--all-partitions'",
+            found[0]
+        );
+    }
+    if let Source::Directory { directory, .. } = &reader.source {
+        directory.warn_of_remote(&found, reader.output)?;
+    }
+    Ok((found, described))
+}
+
+/// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
+fn print_newest(
+    spans: &[Span],
+    reader: &mut Reader<'_>,
+    printer: &mut RecordPrinter<'_>,
+) -> anyhow::Result<Option<String>> {
+    let (mut backward, mut last) = (Backward::new(spans, FIRST_OFFSETS), BTreeMap::<Place, Held>::new());
+    while backward.read(reader, |reader, fetched| {
+        let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
+        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)), printer)
+    })? {
+        backward.step(|_, window| window.selected == 0);
+    }
+    // A newer record may be in what could not be read.
+    if reader.notices.exit() == Exit::Failed {
+        return Ok(None);
+    }
+    let mut candidates = Vec::new();
+    for ((topic, partition), mut held) in last {
+        let found = held.with_oldest(|_, _, record| {
+            let place = || format!("at offset {} of {topic}-{partition}", record.offset);
+            (record.timestamp_ms, record.value.is_none().then(place))
+        })?;
+        candidates.extend(found.map(|(timestamp_ms, tombstone)| (timestamp_ms, tombstone, held)));
+    }
+    match candidates.into_iter().max_by_key(|(timestamp_ms, ..)| *timestamp_ms) {
+        Some((_, None, mut held)) => reader.print_held(&mut held, printer, |_| true).map(|()| None),
+        newest => Ok(newest.and_then(|(_, tombstone, _)| tombstone)),
+    }
+}

@@ -1,0 +1,235 @@
+//! The format for terminals: local time, partition and offset, key, and the value with highlighted JSON.
+//!
+//! A record begins a line, and nothing is cut off: the terminal wraps long lines, so that they can be copied and
+//! searched. The further lines of a value are indented, so that they cannot pass for records.
+
+use std::io::Write as _;
+
+use anstyle::{Ansi256Color, Style};
+use clap::ColorChoice;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use klamm_cli_base::format::terminal::{escape_json, escape_text};
+use klamm_client::Fetched;
+use klamm_record::RecordRef;
+use klamm_types::{Clock as _, SystemClock};
+use serde::de::IgnoredAny;
+use unicode_width::UnicodeWidthStr as _;
+
+use crate::consume::single::Layout;
+use crate::consume::source::Span;
+
+// The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
+// at least 3.8 to 1 against both black and white.
+const GRAY: Style = Ansi256Color(243).on_default();
+const BLUE: Style = Ansi256Color(32).on_default();
+const GREEN: Style = Ansi256Color(28).on_default();
+const ORANGE: Style = Ansi256Color(166).on_default();
+const PURPLE: Style = Ansi256Color(133).on_default();
+const TEAL: Style = Ansi256Color(30).on_default();
+/// Each partition has one of these.
+const PARTITION_STYLES: [Style; 5] = [TEAL, PURPLE, ORANGE, BLUE, GREEN];
+const KEY: Style = Style::new().bold();
+
+/// A longer key does not widen the column.
+const KEY_COLUMNS_MAX: usize = 16;
+const CONTINUATION: &[u8] = b"\n  ";
+
+pub(crate) struct View {
+    zone: TimeZone,
+    has_colors: bool,
+    shows_topic: bool,
+    /// The columns are as wide as their widest entry so far.
+    position_columns: usize,
+    key_columns: usize,
+}
+
+impl View {
+    /// The ends of `spans` determine the width of the offsets.
+    pub(crate) fn new(spans: &[Span], shows_topic: bool, color: ColorChoice) -> Self {
+        let variable = |name| std::env::var_os(name).unwrap_or_default();
+        let has_colors = match color {
+            ColorChoice::Auto => variable("NO_COLOR").is_empty() && variable("TERM") != "dumb",
+            choice => choice == ColorChoice::Always,
+        };
+        let mut view =
+            Self { zone: TimeZone::system(), has_colors, shows_topic, position_columns: 0, key_columns: 0 };
+        for Span { partition, latest, .. } in spans {
+            let position = view.position(partition.topic.as_str(), partition.partition, (latest - 1).max(0));
+            view.position_columns = view.position_columns.max(position.len());
+        }
+        view
+    }
+
+    pub(crate) fn into_layout(mut self) -> Layout {
+        let clock = SystemClock::new();
+        Box::new(move |fetched: &Fetched, record, out| {
+            self.write((&fetched.topic, fetched.partition), record, clock.now_ms(), out);
+        })
+    }
+
+    fn position(&self, topic: &str, partition: i32, offset: i64) -> String {
+        if self.shows_topic {
+            format!("{topic}:{partition}@{offset}")
+        } else {
+            format!("{partition}@{offset}")
+        }
+    }
+
+    fn write(
+        &mut self,
+        (topic, partition): (&str, i32),
+        record: &RecordRef<'_>,
+        now_ms: i64,
+        out: &mut Vec<u8>,
+    ) {
+        self.paint(GRAY, self.time(record.timestamp_ms, now_ms).as_bytes(), out);
+        out.push(b' ');
+        let position = self.position(topic, partition, record.offset.0);
+        let shade = topic.bytes().map(usize::from).sum::<usize>() + partition.unsigned_abs() as usize;
+        self.paint(PARTITION_STYLES[shade % PARTITION_STYLES.len()], position.as_bytes(), out);
+        self.position_columns = self.position_columns.max(position.len());
+        pad(self.position_columns - position.len(), out);
+        if record.key.is_some() || self.key_columns > 0 {
+            let key = record.key.map(|key| String::from_utf8_lossy(&escape_text(key)).into_owned());
+            let key = key.map(|key| key.replace('\n', "\\n").replace('\t', "\\t"));
+            let (style, key) = key.as_deref().map_or((GRAY, "-"), |key| (KEY, key));
+            self.paint(style, key.as_bytes(), out);
+            self.key_columns = self.key_columns.max(key.width().clamp(1, KEY_COLUMNS_MAX));
+            pad(self.key_columns.saturating_sub(key.width()), out);
+        }
+        match record.value {
+            None => self.paint(GRAY, b"(tombstone)", out),
+            Some(value) if is_json(value) => self.write_json(value.trim_ascii(), out),
+            Some(value) => write_lines(&escape_text(value.strip_suffix(b"\n").unwrap_or(value)), out),
+        }
+        out.push(b'\n');
+    }
+
+    /// With the date, unless that is today.
+    fn time(&self, timestamp_ms: i64, now_ms: i64) -> String {
+        let local = |time_ms| Some(self.zone.to_datetime(Timestamp::from_millisecond(time_ms).ok()?));
+        match local(timestamp_ms).filter(|_| timestamp_ms >= 0) {
+            Some(time) if Some(time.date()) == local(now_ms).map(|now| now.date()) => {
+                format!("{:.3}", time.time())
+            }
+            Some(time) => format!("{} {:.3}", time.date(), time.time()),
+            None => "--:--:--.---".to_owned(),
+        }
+    }
+
+    /// Writes valid JSON with its own spacing.
+    fn write_json(&self, mut json: &[u8], out: &mut Vec<u8>) {
+        while let Some(first) = json.first() {
+            let is_literal = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
+            let length = match first {
+                b'"' => string_length(json),
+                first if is_literal(first) => json.iter().take_while(|byte| is_literal(byte)).count(),
+                _ => 1,
+            };
+            let (token, rest) = json.split_at(length);
+            match first {
+                b'"' if rest.trim_ascii_start().starts_with(b":") => {
+                    self.paint(BLUE, &escape_json(token), out)
+                }
+                b'"' => self.paint(GREEN, &escape_json(token), out),
+                b't' | b'f' | b'n' => self.paint(PURPLE, token, out),
+                b'-' | b'0'..=b'9' => self.paint(ORANGE, token, out),
+                b'\r' => {}
+                _ => write_lines(token, out),
+            }
+            json = rest;
+        }
+    }
+
+    fn paint(&self, style: Style, text: &[u8], out: &mut Vec<u8>) {
+        let style = if self.has_colors { style } else { Style::new() };
+        // Writing to memory cannot fail.
+        let _ = write!(out, "{style}");
+        out.extend_from_slice(text);
+        let _ = write!(out, "{style:#}");
+    }
+}
+
+/// Fills a column, and separates it from the next.
+fn pad(columns: usize, out: &mut Vec<u8>) {
+    out.resize(out.len() + columns + 1, b' ');
+}
+
+fn write_lines(text: &[u8], out: &mut Vec<u8>) {
+    for (number, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        out.extend_from_slice(if number == 0 { b"" } else { CONTINUATION });
+        out.extend_from_slice(line);
+    }
+}
+
+/// Only objects and arrays count: a lone number or word is more likely text.
+fn is_json(value: &[u8]) -> bool {
+    matches!(value.trim_ascii_start().first(), Some(b'{' | b'['))
+        && str::from_utf8(value).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}
+
+/// The length of the string at the start of `json`, with its quotes.
+fn string_length(json: &[u8]) -> usize {
+    let mut at = 1;
+    while let Some(byte) = json.get(at).filter(|byte| **byte != b'"') {
+        at += if *byte == b'\\' { 2 } else { 1 };
+    }
+    json.len().min(at + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::tz::offset;
+    use klamm_types::Offset;
+
+    use super::*;
+
+    /// 2026-01-01T00:00:00.123Z.
+    const NOW_MS: i64 = 1_767_225_600_123;
+
+    fn view(color: ColorChoice) -> View {
+        View { zone: TimeZone::fixed(offset(9)), ..View::new(&[], false, color) }
+    }
+
+    fn show(view: &mut View, timestamp_ms: i64, key: Option<&str>, value: Option<&[u8]>) -> String {
+        let (key, headers) = (key.map(str::as_bytes), Default::default());
+        let record =
+            RecordRef { offset: Offset(7), timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
+        let mut out = Vec::new();
+        view.write(("t", 2), &record, NOW_MS, &mut out);
+        String::from_utf8(out).unwrap()
+    }
+
+    #[test]
+    fn columns_line_up_and_records_cannot_control_the_terminal() {
+        let view = &mut view(ColorChoice::Never);
+        assert_eq!(show(view, NOW_MS, None, Some(b"a\x1b[2J\xff\n")), "09:00:00.123 2@7 a\\x1b[2J\\xff\n");
+        assert_eq!(
+            show(view, NOW_MS, Some("漢\n"), Some(b"one\ntwo")),
+            "09:00:00.123 2@7 漢\\n one\n  two\n"
+        );
+        assert_eq!(
+            show(view, -1, None, Some("[\"\u{9b}\"]".as_bytes())),
+            "--:--:--.--- 2@7 -    [\"\\u009b\"]\n"
+        );
+        assert_eq!(
+            show(view, NOW_MS - 86_400_000, Some("k"), None),
+            "2025-12-31 09:00:00.123 2@7 k    (tombstone)\n"
+        );
+    }
+
+    #[test]
+    fn highlighting_adds_nothing_but_colors() {
+        let json = r#"{"a\"" : ["x:\\", -1.5e+3, null], "b":{}}"#;
+        let shown = show(&mut view(ColorChoice::Always), NOW_MS, None, Some(json.as_bytes()));
+        for (style, token) in
+            [(BLUE, r#""a\"""#), (GREEN, r#""x:\\""#), (ORANGE, "-1.5e+3"), (PURPLE, "null")]
+        {
+            assert!(shown.contains(&format!("{style}{token}{style:#}")), "{token} in {shown:?}");
+        }
+        let plain = regex::Regex::new("\x1b\\[[0-9;]*m").unwrap().replace_all(&shown, "");
+        assert_eq!(plain, format!("09:00:00.123 2@7 {json}\n"));
+        assert!(is_json(("[".repeat(100_000) + &"]".repeat(100_000)).as_bytes()) && !is_json(b"[INFO] x"));
+    }
+}
