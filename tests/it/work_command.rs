@@ -107,6 +107,21 @@ fn exit_codes_confirm_reject_and_give_back() {
 }
 
 #[test]
+fn a_job_that_exceeds_its_time_limit_is_ended_with_its_children_and_delivered_again() {
+    let broker = queue("a\n", &[]);
+    // The child ignores SIGTERM and keeps stdout open, and the shell claims success.
+    let hang = "(trap '' TERM; exec sleep 1000) & trap 'exit 0' TERM; wait";
+    let script = format!("{TELL}; if [ $KLAMM_DELIVERY_COUNT = 1 ]; then {hang}; fi");
+    let said = work(&broker, &["-e", "--retry-after=0s", "--job-timeout=3s"], &script);
+    assert!(
+        said.err.contains("offset 0, delivery 1: sh timed out after 3s (--job-timeout); released"),
+        "{said:?}"
+    );
+    assert_eq!(said.well(), "a 1\na 2\n");
+    assert!(work(&broker, &["--job-timeout=0"], TELL).failed(2).contains("omit it for no limit"));
+}
+
+#[test]
 fn a_record_that_waits_for_another_try_stays_locked_and_holds_nothing_up() {
     let broker = queue("a\nb\n", &[]);
     broker.ask(&["configs", "set", "group:g", "share.record.lock.duration.ms=2000"]).well();

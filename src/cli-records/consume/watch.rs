@@ -57,7 +57,10 @@ impl Watch {
     /// Must be called within a runtime.
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         let inotify = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok();
-        #[allow(deprecated, reason = "its replacement is unsafe, and this is sound for a descriptor that it owns")]
+        #[allow(
+            deprecated,
+            reason = "its replacement is unsafe, and this is sound for a descriptor that it owns"
+        )]
         let inotify = inotify.and_then(|descriptor| AsyncFd::new(descriptor).ok());
         Self {
             is_complete: inotify.is_some(),

@@ -27,9 +27,12 @@ fn a_command_that_waits_ends_when_its_reader_does() {
     let (broker, dir) = (Broker::new(), tempfile::tempdir().unwrap());
     for target in [&broker.target, &Target::dir(dir.path())] {
         target.produce(&["t"], "1\n");
-        for arguments in
-            [&["consume", "t"][..], &["consume", "t", "-g", "g"], &["groups", "lag", "--watch", "1h"]]
-        {
+        for arguments in [
+            &["consume", "t"][..],
+            &["tail", "t"],
+            &["consume", "t", "-g", "g"],
+            &["groups", "lag", "--watch", "1h"],
+        ] {
             let mut child =
                 target.command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
             let stdout = child.stdout.take().unwrap();

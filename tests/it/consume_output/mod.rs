@@ -1,10 +1,12 @@
-//! What `consume` and `pipe` print, and what they outlast: terminals, odd records, damage, and brokers, topics and readers
+//! What `consume`, `tail`, `get` and `pipe` print, and what they outlast: terminals, odd records, damage, and brokers, topics and readers
 //! that go away.
 
 mod damaged;
 mod directories;
 mod following;
+mod get;
 mod selection;
+mod tail;
 mod terminal;
 
 use std::io::{BufRead, BufReader, Read, Write as _};
@@ -54,6 +56,12 @@ impl Target {
     fn start(&self, arguments: &[&str]) -> Running {
         Running::start(&mut self.command(arguments))
     }
+}
+
+/// Runs `test` on a new broker and on an empty directory.
+fn on_both(test: impl Fn(&Target)) {
+    test(&Broker::new().target);
+    test(&Target::dir(tempfile::tempdir().unwrap().path()));
 }
 
 /// A command in the background; killed when it is dropped.

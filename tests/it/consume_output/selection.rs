@@ -63,3 +63,26 @@ fn dates_without_separators_are_dates_and_what_is_no_time_is_refused_with_the_fo
         assert!(target.run(&["consume", "t", "-e", "-o", wrong]).failed(2).contains("a time today (09:30)"));
     }
 }
+
+#[test]
+fn pipe_warns_once_of_values_that_contain_its_delimiter() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "-D", ";", "-k", "a:b"], "one;two\nlines;three\nmore;");
+    let cases: [(&[&str], &str); 4] = [
+        (&["--batch", "1"], "t-0, offset 1: the value contains the delimiter '\\n'"),
+        (&["-D", "\\0", "-K", ":"], "t-0, offset 0: the key contains the delimiter ':'"),
+        (&["-D", "\\0"], ""),
+        (&["--json"], ""),
+    ];
+    for (number, (flags, warning)) in cases.into_iter().enumerate() {
+        let said = target
+            .run(&[&["pipe", "t", "u", "-e", "-g", &number.to_string()], flags, &["--", "cat"]].concat());
+        assert_eq!(
+            said.err.matches("contains the delimiter").count(),
+            usize::from(!warning.is_empty()),
+            "{said:?}"
+        );
+        assert!(said.err.contains(warning) && said.code == Some(0), "{said:?}");
+    }
+}

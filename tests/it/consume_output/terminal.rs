@@ -2,19 +2,25 @@
 
 use std::fs::File;
 use std::io::Read as _;
+use std::process::Command;
 
 use nix::pty::{OpenptyResult, openpty};
 use nix::sys::termios::{SetArg, cfmakeraw, tcgetattr, tcsetattr};
 
 use super::{Broker, Target};
 
-/// What a command writes to a terminal that changes nothing itself.
 fn on_terminal(target: &Target, arguments: &[&str]) -> Vec<u8> {
+    shown_by(target.command(arguments))
+}
+
+/// What a command writes to a terminal that changes nothing itself.
+pub(super) fn shown_by(mut command: Command) -> Vec<u8> {
     let OpenptyResult { master, slave } = openpty(None, None).unwrap();
     let mut modes = tcgetattr(&slave).unwrap();
     cfmakeraw(&mut modes);
     tcsetattr(&slave, SetArg::TCSANOW, &modes).unwrap();
-    let mut child = target.command(arguments).stdout(slave).spawn().unwrap();
+    let mut child = command.stdout(slave).spawn().unwrap();
+    drop(command);
     let mut shown = Vec::new();
     // Linux ends with EIO once the other side is closed.
     let _ = File::from(master).read_to_end(&mut shown);

@@ -45,6 +45,7 @@ pages! {
     recovery: "docs/recovery.md",
     schemas: "docs/schemas.md",
     security: "docs/security.md",
+    tailing: "docs/tailing.md",
     tour: "docs/tour.md",
     transactions: "docs/transactions.md",
 }

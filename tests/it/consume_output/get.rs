@@ -1,0 +1,86 @@
+//! `get` prints the newest value of a key, and exits with 4 if there is none.
+
+use std::io::Write as _;
+use std::process::Stdio;
+
+use super::{Broker, Target, on_both};
+
+#[test]
+fn the_newest_value_is_found_however_far_back_it_is() {
+    on_both(|target| {
+        target.run(&["topics", "create", "t", "-p", "3"]).well();
+        let others: String = (0..9_000).map(|number| format!("k{}:{number}\n", number % 100)).collect();
+        target.produce(&["t", "-K", ":", "-Z"], format!("old:1\nold:2\ngone:1\ngone:\n-1:minus\n{others}"));
+        let get = |arguments: &[&str]| target.run(&[&["get", "t"], arguments].concat());
+        assert_eq!(get(&["old"]).well(), "2\n");
+        assert_eq!(get(&["-1"]).well(), "minus\n");
+        assert_eq!(get(&["k7", "-f", "%k=%s"]).well(), "k7=8907");
+        assert_eq!(get(&["6f6c64", "--key-encoding", "hex", "--json"]).json()[0]["value"], "2");
+        assert_eq!(get(&["b2xk", "--key-encoding", "base64", "--all"]).well(), "1\n2\n");
+        assert_eq!(get(&["k7", "--all", "-A"]).well().lines().count(), 90);
+        assert_eq!(get(&["gone", "--all", "-Z"]).well(), "1\nNULL\n");
+        let said = get(&["gone"]);
+        assert_eq!(said.out, "");
+        assert!(said.failed(4).contains("is a tombstone"));
+        assert!(get(&["k"]).failed(4).contains("'--all-partitions'"));
+        assert!(get(&["k", "--all", "-A"]).failed(4).contains("is not in topic t"));
+        assert!(get(&["xy", "--key-encoding", "hex"]).failed(2).contains("--key-encoding"));
+        assert!(target.run(&["get", "u", "k"]).failed(1).contains("topic u does not exist"));
+    });
+}
+
+#[test]
+fn keys_of_other_partitioners_are_found_on_request() {
+    on_both(|target| {
+        target.run(&["topics", "create", "t", "-p", "7"]).well();
+        target.produce(&["t", "-k", "a", "--partitioner", "crc32", "--timestamp", "-1h"], "crc");
+        target.run(&["get", "t", "a"]).failed(4);
+        assert_eq!(target.run(&["get", "t", "a", "--partitioner", "crc32"]).well(), "crc\n");
+        target.produce(&["t", "-k", "a", "-p", "0", "--timestamp", "-1m"], "newest");
+        target.produce(&["t", "-k", "a", "-p", "6", "--timestamp", "-2h"], "oldest");
+        assert_eq!(target.run(&["get", "t", "a", "--all-partitions"]).well(), "newest\n");
+        assert_eq!(target.run(&["get", "t:6", "a"]).well(), "oldest\n");
+        assert_eq!(target.run(&["get", "t", "a", "-A", "--all"]).well(), "oldest\ncrc\nnewest\n");
+    });
+}
+
+#[test]
+fn values_of_open_and_aborted_transactions_do_not_count() {
+    let broker = Broker::new();
+    let targets = [broker.target.clone(), Target::dir(broker.dir.path())];
+    targets[0].produce(&["t", "-k", "a"], "committed");
+    let watcher = targets[0].start(&["tail", "t", "-n", "+2", "--uncommitted"]);
+    let mut command = targets[0].command(&["produce", "t", "-k", "a", "--transactional-id", "x"]);
+    let mut open = command.stdin(Stdio::piped()).spawn().unwrap();
+    open.stdin.as_mut().unwrap().write_all("pending\n".repeat(500).as_bytes()).unwrap();
+    (0..500).for_each(|_| assert_eq!(watcher.line(), "pending"));
+    for target in &targets {
+        assert_eq!(target.run(&["get", "t", "a"]).well(), "committed\n", "{}", target.0);
+        assert_eq!(target.run(&["get", "t", "a", "--uncommitted"]).well(), "pending\n");
+        assert_eq!(target.run(&["tail", "t", "-e"]).well(), "committed\n", "{}", target.0);
+    }
+    let tails = targets.each_ref().map(|target| target.start(&["tail", "t"]));
+    tails.iter().for_each(|tail| assert_eq!(tail.line(), "committed"));
+    open.kill().unwrap();
+    open.wait().unwrap();
+    // A new producer with the same id aborts the transaction.
+    targets[0].produce(&["t", "-k", "b", "--transactional-id", "x"], "next");
+    tails.iter().for_each(|tail| assert_eq!(tail.line(), "next"));
+    assert_eq!(targets.map(|target| target.run(&["get", "t", "a"]).well()), ["committed\n"; 2]);
+}
+
+#[test]
+fn a_value_that_a_corrupt_batch_may_have_replaced_is_not_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    for line in ["a:stale", "a:newest", "b:other"] {
+        target.produce(&["t", "-K", ":"], line);
+    }
+    let path = dir.path().join("t-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&path).unwrap();
+    let at = bytes.windows(6).position(|window| window == b"newest").unwrap();
+    bytes[at] ^= 1;
+    std::fs::write(path, bytes).unwrap();
+    let said = target.run(&["get", "t", "a"]);
+    assert_eq!((said.code, said.out.as_str()), (Some(1), ""), "{said:?}");
+}
