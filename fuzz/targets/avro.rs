@@ -2,8 +2,10 @@
 #![no_main]
 
 use klamm_fuzz::schemas;
-use klamm_schemas::avro::{decode, encode};
-use klamm_schemas::{Kind, Parsed};
+use klamm_schemas::avro::decode::{Form, Options, decode};
+use klamm_schemas::avro::encode::encode;
+use klamm_schemas::exact::Json;
+use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 use libfuzzer_sys::fuzz_target;
 
 const SEEDS: [(u8, &str); 4] = [
@@ -31,9 +33,11 @@ const SEEDS: [(u8, &str); 4] = [
 fuzz_target!(init: schemas::write_seeds("avro", Kind::Avro, &SEEDS), |data: &[u8]| {
     schemas::run(Kind::Avro, data, |schema, record, is_json| {
         let Parsed::Avro(document) = schema else { return };
-        let value = if is_json { serde_json::from_slice(record).ok() } else { decode::decode(document, record).ok() };
-        if let Some(Ok(bytes)) = value.map(|value| encode::encode(document, &value))
-            && let Err(error) = decode::decode(document, &bytes)
+        let options = Options { form: Form::Branches, has_bytes_length: false };
+        let text = if is_json { Some(record.to_vec()) } else { decode(document, record, &options).ok().map(|it| it.json) };
+        let value = text.and_then(|text| Json::parse(&text, VALUE_DEPTH_MAX).ok());
+        if let Some(Ok(bytes)) = value.map(|value| encode(document, &value, !is_json))
+            && let Err(error) = decode(document, &bytes, &options)
         {
             assert!(error.0.contains("limit"), "written but not read: {error}");
         }

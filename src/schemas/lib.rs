@@ -8,6 +8,7 @@
 pub mod avro;
 mod budget;
 pub mod difference;
+pub mod exact;
 pub mod json;
 pub mod parsed;
 mod percent;
@@ -23,6 +24,10 @@ use thiserror::Error;
 
 /// The stack that the deepest schemas within the limits need, even in an unoptimized build.
 pub const STACK_BYTES: usize = 128 << 20;
+/// The maximum nesting of arrays and objects in the JSON of a schema.
+pub const SCHEMA_DEPTH_MAX: usize = 1_000;
+/// The maximum nesting of a JSON or Avro record, and of a default; an Avro union counts as a level.
+pub const VALUE_DEPTH_MAX: usize = 300;
 /// The maximum number of references of a schema, including transitive ones.
 pub const REFERENCES_MAX: usize = 1_000;
 
@@ -74,6 +79,10 @@ impl Invalid {
             what: beginning(&what.into(), MESSAGE_CHARACTERS_MAX),
         }
     }
+
+    pub(crate) fn not_json(why: &str) -> Self {
+        Self::new("", format!("the schema is not valid JSON: {why}"))
+    }
 }
 
 /// Bytes that cannot be decoded with a schema.
@@ -123,17 +132,6 @@ pub(crate) fn size(value: &Value) -> usize {
         Value::Object(all) => all.values().map(size).sum(),
         _ => 0,
     }
-}
-
-/// The beginning of a value, for a message. Only that much is serialized, because a failing union branch may be tried
-/// often.
-pub(crate) fn shortened(value: &Value) -> String {
-    const SHOWN: usize = 60;
-    let mut buffer = [0; (SHOWN + 2) * size_of::<char>()];
-    let mut rest = &mut buffer[..];
-    let _ = serde_json::to_writer(&mut rest, value);
-    let left = rest.len();
-    beginning(&String::from_utf8_lossy(&buffer[..buffer.len() - left]), SHOWN)
 }
 
 /// Truncates `text`, with an ellipsis.

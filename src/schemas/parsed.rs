@@ -89,11 +89,7 @@ impl Parsed {
     /// The fields of the outermost record, object or messages.
     pub(crate) fn field_names(&self) -> Vec<String> {
         match self {
-            Self::Avro(document) => {
-                let record = crate::parse_json(&document.canonical()).unwrap_or_default();
-                let fields = record["fields"].as_array().into_iter().flatten();
-                fields.filter_map(|field| field["name"].as_str()).map(str::to_owned).collect()
-            }
+            Self::Avro(document) => document.field_names(),
             Self::Json(document) => document.root["properties"]
                 .as_object()
                 .into_iter()

@@ -1,7 +1,10 @@
 //! The schema registry client, and encoding and decoding of records with registered schemas.
 
 mod client;
-mod records;
+mod decoder;
+mod encoder;
+mod fetch;
 
 pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
-pub use records::{Decoded, Decoder, Encoder};
+pub use decoder::{Decoded, Decoder, DecodingArgs};
+pub use encoder::{Encoder, EncodingOptions};

@@ -199,7 +199,8 @@ impl Log<'_, '_> {
     fn record(&mut self, line: &BatchLine<'_>, record: &RecordRef<'_>) -> Result<(), DumpError> {
         let Self { dump, target, .. } = self;
         let offset = record.offset;
-        let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(record)).transpose() {
+        let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
+        let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(topic, record)).transpose() {
             Ok(decoded) => decoded.unwrap_or_default(),
             // Show the record undecoded.
             Err(why) => {
@@ -207,9 +208,8 @@ impl Log<'_, '_> {
                 Decoded::default()
             }
         };
-        let record = decoded.over(record);
-        let topic = target.partition.as_ref().map_or("", |partition| partition.topic.as_str());
-        match dump.conditions.as_mut().map_or(Ok(true), |conditions| conditions.holds(topic, &record)) {
+        let (compared, record) = (decoded.for_conditions(record), decoded.over(record));
+        match dump.conditions.as_mut().map_or(Ok(true), |conditions| conditions.holds(topic, &compared)) {
             Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(DumpError::Output)?,
             Ok(false) => {}
             Err(error) if error.is_of_record() => {

@@ -27,7 +27,7 @@ use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoder, RegistryArgs};
+use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_client::ClientConfig;
 use klamm_storage::{Disk, RealDisk};
 use klamm_types::{Clock, SystemClock};
@@ -109,6 +109,9 @@ pub struct Args {
 
     #[command(flatten)]
     registry: RegistryArgs,
+
+    #[command(flatten)]
+    decoding: DecodingArgs,
 
     #[command(flatten)]
     kafka: KafkaOptions,
@@ -236,7 +239,9 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         output,
     );
     dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
-    dump.decoder = registry.map(|registry| Decoder::new(registry, runtime.handle().clone()));
+    dump.decoder = registry.map(|registry| {
+        Decoder::new(registry, runtime.handle().clone(), args.decoding, !args.conditions.is_empty())
+    });
     dump.run(&paths)
 }
 

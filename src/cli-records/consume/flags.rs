@@ -8,7 +8,7 @@ use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoder, RegistryArgs};
+use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_client::ClientConfig;
 
 use super::filter::Filter;
@@ -44,6 +44,9 @@ pub(crate) struct FormatFlags {
     /// Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes
     #[arg(long)]
     raw: bool,
+
+    #[command(flatten)]
+    decoding: DecodingArgs,
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -110,6 +113,7 @@ pub(super) fn printer(
 
 /// A decoder for the registry that the user names or the brokers advertise. Its requests run on `asking`.
 pub(super) fn decoder(
+    (format, filters): (&FormatFlags, &FilterFlags),
     registry: &RegistryArgs,
     connection: &Connection,
     config: &ClientConfig,
@@ -118,5 +122,5 @@ pub(super) fn decoder(
 ) -> anyhow::Result<Option<Decoder>> {
     let found = asking.block_on(registry.resolved_or_advertised(connection, output))?;
     let registry = found.named().map(|_| found.registry(config)).transpose()?;
-    Ok(registry.map(|registry| Decoder::new(registry, asking.handle().clone())))
+    Ok(registry.map(|registry| Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())))
 }

@@ -127,9 +127,9 @@ impl Selection {
         self.filters.is_empty() && self.conditions.is_empty()
     }
 
-    pub(super) fn has(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
-        Ok(self.filters.iter().all(|filter| filter.holds(topic, record))
-            && self.conditions.holds(topic, record)?)
+    pub(super) fn has(&mut self, topic: &str, decoded: &Decoded, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+        Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
+            && self.conditions.holds(topic, &decoded.for_conditions(record))?)
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.
@@ -261,9 +261,8 @@ impl Printer {
         // Restored below, because printing counts these records again.
         let not_json = selection.conditions.not_json;
         let _ = fetched.read(reading, |batch, record| {
-            let decoded = decode(decoder, record)?;
-            let shown = decoded.over(record);
-            left -= u64::from(selection.has(&fetched.topic, &shown) == Ok(true));
+            let decoded = decode(decoder, &fetched.topic, record)?;
+            left -= u64::from(selection.has(&fetched.topic, &decoded, record) == Ok(true));
             if left > 0 {
                 return Ok::<_, PrintError>(ControlFlow::Continue(()));
             }
@@ -318,10 +317,10 @@ impl Printer {
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
         let read = fetched.read(reading, |batch, record| {
-            let decoded = decode(&mut self.decoder, record)?;
+            let decoded = decode(&mut self.decoder, &fetched.topic, record)?;
             let shown = decoded.over(record);
             let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
-            match self.selection.has(&fetched.topic, &shown) {
+            match self.selection.has(&fetched.topic, &decoded, record) {
                 Ok(true) => self.one((fetched, batch, &shown), is_decoded, sink)?,
                 Ok(false) => {}
                 Err(error) => self.skip(fetched, record.offset.0, error, sink)?,
@@ -381,9 +380,9 @@ impl Printer {
 }
 
 /// Decodes a record with its schemas, if there is a decoder.
-fn decode(decoder: &mut Option<Decoder>, record: &RecordRef<'_>) -> Result<Decoded, PrintError> {
+fn decode(decoder: &mut Option<Decoder>, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, PrintError> {
     let Some(decoder) = decoder else { return Ok(Decoded::default()) };
-    decoder.decode(record).map_err(|why| PrintError::Format { offset: record.offset.0, why })
+    decoder.decode(topic, record).map_err(|why| PrintError::Format { offset: record.offset.0, why })
 }
 
 /// Writes chunks to stdout and checks for a pause after each.

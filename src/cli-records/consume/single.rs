@@ -51,7 +51,7 @@ impl Printing<'_> {
         let mut printer = flags::printer(self.format, self.filters, self.count, output.is_terminal())?;
         let asking = Runtime::new(1)?;
         if self.is_for_people || self.registry.named().is_some() || self.filters.has_conditions() {
-            printer.decoder = flags::decoder(self.registry, self.connection, &config, &asking, output)?;
+            printer.decoder = flags::decoder((self.format, self.filters), self.registry, self.connection, &config, &asking, output)?;
         }
         let mut single = RecordPrinter { is_lenient: self.is_for_people, ..RecordPrinter::new(&mut printer) };
         let outcome = Reader::run(self.connection, config, output, |reader| work(reader, &mut single));
@@ -110,7 +110,7 @@ impl<'a> RecordPrinter<'a> {
         record: &RecordRef<'_>,
         output: &mut Output,
     ) -> Result<bool, PrintError> {
-        if !self.has_key(record) {
+        if !self.has_key(&fetched.topic, record) {
             return Ok(false);
         }
         let selection = &self.printer.selection;
@@ -119,18 +119,18 @@ impl<'a> RecordPrinter<'a> {
         }
         let decoded = self.decode(fetched, record, output)?;
         let selection = &mut self.printer.selection;
-        match selection.has(&fetched.topic, &decoded.over(record)) {
+        match selection.has(&fetched.topic, &decoded, record) {
             Ok(is_selected) => Ok(is_selected),
             Err(error) => selection.skip(fetched, record.offset.0, error, output).map(|()| false),
         }
     }
 
     /// A key that has a schema also matches the JSON that it decodes to, and a string matches without its quotes.
-    fn has_key(&mut self, record: &RecordRef<'_>) -> bool {
+    fn has_key(&mut self, topic: &str, record: &RecordRef<'_>) -> bool {
         let Some(key) = self.key.as_deref().filter(|key| record.key != Some(key)) else { return true };
         let Some(decoder) = &mut self.printer.decoder else { return false };
         let decoded =
-            decoder.decode(&RecordRef { value: None, ..*record }).ok().and_then(|decoded| decoded.key);
+            decoder.decode(topic, &RecordRef { value: None, ..*record }).ok().and_then(|decoded| decoded.key);
         let parse = |json: &[u8]| serde_json::from_slice::<serde_json::Value>(json).ok();
         decoded.as_deref().and_then(parse).is_some_and(|decoded| {
             decoded.as_str().map(str::as_bytes) == Some(key) || parse(key) == Some(decoded)
@@ -145,7 +145,7 @@ impl<'a> RecordPrinter<'a> {
     ) -> Result<Decoded, PrintError> {
         let Some(decoder) = &mut self.printer.decoder else { return Ok(Decoded::default()) };
         let (Fetched { topic, partition, .. }, offset) = (fetched, record.offset.0);
-        match decoder.decode(record) {
+        match decoder.decode(topic, record) {
             Ok(decoded) => Ok(decoded),
             Err(why) if self.is_lenient => {
                 if !std::mem::replace(&mut self.has_warned, true) {

@@ -35,7 +35,7 @@ use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Encoder, RegistryArgs};
+use klamm_cli_base::schemas::{Encoder, EncodingOptions, RegistryArgs};
 use klamm_client::{Acks, ClientConfig, Partitioner};
 use klamm_record::Codec;
 use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
@@ -188,6 +188,10 @@ pub struct Args {
     #[arg(long, value_name = "NAME", requires = "schema")]
     message: Option<String>,
 
+    /// With a schema, every Avro union names its branch, as 'klamm consume --union-branches' prints it
+    #[arg(long)]
+    union_branches: bool,
+
     /// Send the whole input in one transaction with this transactional id: read_committed consumers see all of the
     /// records or none
     #[arg(long, value_name = "ID", conflicts_with = "audit")]
@@ -238,12 +242,17 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.schema.is_some() || args.key_schema.is_some() {
         let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
         let registry = named.registry(&config)?;
-        let encoder = |subject: &Option<String>, message| {
+        let encoder = |subject: &Option<String>, message, side| {
+            let topic_subject = args.topic.as_ref().filter(|it| *it != "-").map(|it| format!("{it}-{side}"));
+            let options = EncodingOptions { message, union_branches: args.union_branches, topic_subject };
             let encoder =
-                subject.as_ref().map(|subject| runtime.block_on(Encoder::new(&registry, subject, message)));
+                subject.as_ref().map(|subject| runtime.block_on(Encoder::new(&registry, subject, options)));
             encoder.transpose()
         };
-        feed.encoders = (encoder(&args.key_schema, None)?, encoder(&args.schema, args.message.as_deref())?);
+        feed.encoders = (
+            encoder(&args.key_schema, None, "key")?,
+            encoder(&args.schema, args.message.as_deref(), "value")?,
+        );
     }
     let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
     let exit = feed.run(&runtime, cluster, config.producer, tally, output);

@@ -1,35 +1,75 @@
-//! Decodes Avro's binary encoding to JSON. Unions omit the branch name, decimals become strings with all their digits,
-//! and bytes become strings with one character per byte, as in Avro's JSON encoding.
+//! Decodes Avro's binary encoding to JSON. Decimals have all their digits, and bytes become strings with one character
+//! per byte, as in Avro's JSON encoding.
 
-use serde_json::{Map, Value, json};
+use serde::Serialize;
 
-use super::{Body, Document, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
+use super::logical::{self, DECIMAL_BYTES_MAX, DECIMAL_DIGITS_MAX, DecimalType};
+use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
+use crate::exact::Members;
+
+/// How a value is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Form {
+    /// Unions omit the branch. Decimals, NaN and the infinities are strings, which any JSON parser keeps intact.
+    #[default]
+    Plain,
+    /// Like `Plain`, but a union's value other than null is `{"BRANCH":value}`.
+    Branches,
+    /// For jq conditions: like `Plain`, but all numbers are without quotes.
+    Numbers,
+}
+
+#[derive(Debug, Default)]
+pub struct Options {
+    pub form: Form,
+    /// Whether a value whose whole schema is `bytes` has a length before it. Confluent's serializers write none.
+    pub has_bytes_length: bool,
+}
+
+#[derive(Debug)]
+pub struct Decoded {
+    pub json: Vec<u8>,
+    /// Whether the text is the same in [`Form::Numbers`].
+    pub is_comparable: bool,
+}
 
 /// Decodes one value, which must use all of `bytes`.
-pub fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {
+pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<Decoded, Unreadable> {
     let mut reader = Reader {
         document,
+        form: options.form,
         rest: bytes,
         length: bytes.len(),
         depth: 0,
         budget: Budget::of_record(bytes.len()),
+        out: Vec::with_capacity(2 * bytes.len()),
+        is_comparable: true,
     };
-    let value = reader.value(&document.root)?;
+    if document.root.shape == Shape::Bytes && !options.has_bytes_length {
+        reader.rest = &[];
+        reader.binary(&document.root.properties, bytes)?;
+    } else {
+        reader.value(&document.root)?;
+    }
     match reader.rest.len() {
-        0 => Ok(value),
+        0 => Ok(Decoded { json: reader.out, is_comparable: reader.is_comparable }),
         left => Err(reader.fault(&format!("{left} bytes follow the value"))),
     }
 }
 
 struct Reader<'a> {
     document: &'a Document,
+    form: Form,
     rest: &'a [u8],
     length: usize,
     depth: usize,
-    /// Bounds the output, which the input size does not: nulls take no bytes, and names come from the schema.
+    /// Bounds the output and its parsed form, which the input size does not: nulls take no bytes, and names come from
+    /// the schema.
     budget: Budget,
+    out: Vec<u8>,
+    is_comparable: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -58,14 +98,14 @@ impl<'a> Reader<'a> {
     /// A zigzag varint.
     fn long(&mut self) -> Result<i64, Unreadable> {
         let mut value = 0_u64;
-        for shift in (0..70).step_by(7) {
+        for shift in (0..u64::BITS).step_by(7) {
             let [byte] = self.array()?;
-            value |= u64::from(byte & 0x7f).checked_shl(shift).unwrap_or_default();
-            if byte & 0x80 == 0 {
+            value |= u64::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 && value >> shift == u64::from(byte) {
                 return Ok((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
             }
         }
-        Err(self.fault("a number has more than 10 bytes"))
+        Err(self.fault("a number has more than 64 bits"))
     }
 
     fn bytes(&mut self) -> Result<&'a [u8], Unreadable> {
@@ -74,71 +114,136 @@ impl<'a> Reader<'a> {
         self.take(length)
     }
 
-    fn value(&mut self, schema: &Schema) -> Result<Value, Unreadable> {
+    fn string(&mut self) -> Result<(), Unreadable> {
+        let text =
+            std::str::from_utf8(self.bytes()?).map_err(|_| self.fault("a string that is not UTF-8"))?;
+        self.write(text);
+        Ok(())
+    }
+
+    fn write(&mut self, value: impl Serialize) {
+        // Writing a string or number to memory cannot fail.
+        let _ = serde_json::to_writer(&mut self.out, &value);
+    }
+
+    /// A number that is a string in every form but [`Form::Numbers`].
+    fn quoted_number(&mut self, text: &str) {
+        if self.form == Form::Numbers {
+            self.out.extend_from_slice(text.as_bytes());
+        } else {
+            self.is_comparable = false;
+            self.write(text);
+        }
+    }
+
+    /// The shortest digits that identify the value within its own type.
+    fn float(&mut self, value: impl Serialize + Into<f64> + Copy) {
+        match value.into() {
+            wide if wide.is_finite() => self.write(value),
+            f64::INFINITY => self.quoted_number("Infinity"),
+            f64::NEG_INFINITY => self.quoted_number("-Infinity"),
+            _ => self.quoted_number("NaN"),
+        }
+    }
+
+    /// The value of a `bytes` or `fixed`.
+    fn binary(&mut self, properties: &Members, bytes: &[u8]) -> Result<(), Unreadable> {
+        if let Some(DecimalType { scale, .. }) = DecimalType::of(properties) {
+            let text = self.decimal(bytes, scale)?;
+            self.quoted_number(&text);
+            return Ok(());
+        }
+        if logical::name(properties) == Some("big-decimal") {
+            if self.form != Form::Numbers {
+                self.is_comparable = false;
+            } else if let Some(text) = self.big_decimal(bytes) {
+                self.quoted_number(&text);
+                return Ok(());
+            }
+        }
+        self.write(bytes.iter().map(|byte| char::from(*byte)).collect::<String>());
+        Ok(())
+    }
+
+    fn decimal(&mut self, bytes: &[u8], scale: u32) -> Result<String, Unreadable> {
+        if bytes.len() > DECIMAL_BYTES_MAX {
+            return Err(
+                self.fault(&format!("a decimal is longer than the limit of {DECIMAL_DIGITS_MAX} digits"))
+            );
+        }
+        self.spend(scale as usize)?;
+        Ok(logical::decimal_text(bytes, scale))
+    }
+
+    /// The bytes of a `big-decimal` hold the unscaled value as `bytes`, and then the scale.
+    fn big_decimal(&mut self, bytes: &'_ [u8]) -> Option<String> {
+        let mut inner = Reader { rest: bytes, length: bytes.len(), out: Vec::new(), ..*self };
+        let (unscaled, scale) = (inner.bytes().ok()?, inner.long().ok()?);
+        Some(format!("{}e{}", self.decimal(unscaled, 0).ok()?, scale.checked_neg()?))
+    }
+
+    fn value(&mut self, schema: &Schema) -> Result<(), Unreadable> {
         self.depth += 1;
         if self.depth > VALUE_DEPTH_MAX {
             return Err(
                 self.fault(&format!("values are nested deeper than the limit of {VALUE_DEPTH_MAX} levels"))
             );
         }
-        let value = match &schema.shape {
-            Shape::Null => Value::Null,
+        match &schema.shape {
+            Shape::Null => self.write(()),
             Shape::Boolean => match self.array()? {
-                [0] => json!(false),
-                [1] => json!(true),
+                [value @ (0 | 1)] => self.write(value == 1),
                 [other] => return Err(self.fault(&format!("a boolean of {other}"))),
             },
-            Shape::Int | Shape::Long => json!(self.long()?),
-            Shape::Float => number(f32::from_le_bytes(self.array()?).into()),
-            Shape::Double => number(f64::from_le_bytes(self.array()?)),
-            Shape::Bytes => {
-                let bytes = self.bytes()?;
-                decimal(&schema.properties, bytes).unwrap_or_else(|| latin(bytes))
-            }
-            Shape::String => match std::str::from_utf8(self.bytes()?) {
-                Ok(text) => json!(text),
-                Err(_) => return Err(self.fault("a string that is not UTF-8")),
-            },
-            Shape::Array(items) => {
-                let mut all = Vec::new();
-                self.blocks(|reader| {
-                    all.push(reader.value(items)?);
-                    Ok(())
-                })?;
-                all.into()
-            }
-            Shape::Map(values) => {
-                let mut all = Map::new();
-                self.blocks(|reader| {
-                    let key = String::from_utf8_lossy(reader.bytes()?).into_owned();
-                    let value = reader.value(values)?;
-                    all.insert(key, value);
-                    Ok(())
-                })?;
-                all.into()
-            }
-            Shape::Union(branches) => {
-                let index = self.long()?;
-                let branch = usize::try_from(index).ok().and_then(|index| branches.get(index));
-                let branch = branch.ok_or_else(|| self.fault(&format!("a union has no branch {index}")))?;
-                self.value(branch)?
-            }
+            Shape::Int | Shape::Long => self.long().map(|value| self.write(value))?,
+            Shape::Float => self.array().map(|bytes| self.float(f32::from_le_bytes(bytes)))?,
+            Shape::Double => self.array().map(|bytes| self.float(f64::from_le_bytes(bytes)))?,
+            Shape::Bytes => self.bytes().and_then(|bytes| self.binary(&schema.properties, bytes))?,
+            Shape::String => self.string()?,
+            Shape::Array(items) => self.blocks(*b"[]", |reader| reader.value(items))?,
+            Shape::Map(values) => self.blocks(*b"{}", |reader| {
+                reader.string()?;
+                reader.out.push(b':');
+                reader.value(values)
+            })?,
+            Shape::Union(branches) => self.union(branches)?,
             Shape::Named(at) => self.named(*at)?,
-        };
+        }
         self.depth -= 1;
-        Ok(value)
+        Ok(())
     }
 
-    fn named(&mut self, at: usize) -> Result<Value, Unreadable> {
+    fn union(&mut self, branches: &[Schema]) -> Result<(), Unreadable> {
+        let index = self.long()?;
+        let branch = usize::try_from(index).ok().and_then(|index| branches.get(index));
+        let branch = branch.ok_or_else(|| self.fault(&format!("a union has no branch {index}")))?;
+        if self.form != Form::Branches || branch.shape == Shape::Null {
+            return self.value(branch);
+        }
+        self.is_comparable = false;
+        self.out.push(b'{');
+        self.member(self.document.type_name(branch), branch)?;
+        self.out.push(b'}');
+        Ok(())
+    }
+
+    fn member(&mut self, name: &str, schema: &Schema) -> Result<(), Unreadable> {
+        self.spend(2 * VALUE_BYTES + name.len())?;
+        self.write(name);
+        self.out.push(b':');
+        self.value(schema)
+    }
+
+    fn named(&mut self, at: usize) -> Result<(), Unreadable> {
         let named = &self.document.types[at];
         match &named.body {
             Body::Record { fields, .. } => {
-                let mut object = Map::new();
-                for field in fields {
-                    self.spend(2 * VALUE_BYTES + field.name.len())?;
-                    object.insert(field.name.clone(), self.value(&field.schema)?);
+                self.out.push(b'{');
+                for (index, Field { name, schema, .. }) in fields.iter().enumerate() {
+                    self.out.extend((index > 0).then_some(b','));
+                    self.member(name, schema)?;
                 }
-                Ok(object.into())
+                self.out.push(b'}');
             }
             Body::Enum { symbols, .. } => {
                 let index = self.long()?;
@@ -146,20 +251,23 @@ impl<'a> Reader<'a> {
                 let symbol = symbol
                     .ok_or_else(|| self.fault(&format!("enum {} has no symbol {index}", named.name)))?;
                 self.spend(symbol.len())?;
-                Ok(json!(symbol))
+                self.write(symbol);
             }
             Body::Fixed { size } => {
-                let bytes = self.take(*size)?;
-                Ok(decimal(&named.properties, bytes).unwrap_or_else(|| latin(bytes)))
+                self.take(*size).and_then(|bytes| self.binary(&named.properties, bytes))?
             }
         }
+        Ok(())
     }
 
     /// The blocks of an array or map; `item` reads one of its values.
     fn blocks(
         &mut self,
+        [open, close]: [u8; 2],
         mut item: impl FnMut(&mut Self) -> Result<(), Unreadable>,
     ) -> Result<(), Unreadable> {
+        self.out.push(open);
+        let start = self.out.len();
         loop {
             let mut count = self.long()?;
             if count < 0 {
@@ -168,44 +276,14 @@ impl<'a> Reader<'a> {
                 count = count.checked_neg().ok_or_else(|| self.fault("a block count that overflows"))?;
             }
             if count == 0 {
+                self.out.push(close);
                 return Ok(());
             }
             for _ in 0..count {
                 self.spend(VALUE_BYTES)?;
+                self.out.extend((self.out.len() > start).then_some(b','));
                 item(self)?;
             }
         }
     }
-}
-
-/// JSON has no NaN or infinity, so these become strings.
-fn number(value: f64) -> Value {
-    let name = if value.is_nan() {
-        "NaN"
-    } else if value > 0.0 {
-        "Infinity"
-    } else {
-        "-Infinity"
-    };
-    serde_json::Number::from_f64(value).map_or_else(|| json!(name), Value::Number)
-}
-
-/// A character for each byte: ISO 8859-1.
-fn latin(bytes: &[u8]) -> Value {
-    bytes.iter().map(|byte| char::from(*byte)).collect::<String>().into()
-}
-
-/// The value as a decimal string, if the type is a decimal that fits 128 bits.
-fn decimal(properties: &Map<String, Value>, bytes: &[u8]) -> Option<Value> {
-    if !is_decimal(properties) || bytes.len() > 16 {
-        return None;
-    }
-    let scale = properties.get("scale").map_or(Some(0), Value::as_u64)?;
-    let sign = if bytes.first().is_some_and(|byte| byte & 0x80 != 0) { -1 } else { 0 };
-    let unscaled = bytes.iter().fold(sign, |all: i128, byte| (all << 8) | i128::from(*byte));
-    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= 64)?;
-    let digits = format!("{:0>width$}", unscaled.unsigned_abs(), width = scale + 1);
-    let (whole, part) = digits.split_at(digits.len() - scale);
-    let (sign, point) = (if unscaled < 0 { "-" } else { "" }, if scale > 0 { "." } else { "" });
-    Some(format!("{sign}{whole}{point}{part}").into())
 }

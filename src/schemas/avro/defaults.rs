@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use serde_json::{Map, Value};
-
+use super::encode::is_non_finite;
 use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Invalid;
 use crate::budget::Budget;
+use crate::exact::{Json, Members};
 
 /// The maximum number of values to check for all defaults of a schema.
 const STEPS_MAX: usize = 5_000_000;
@@ -23,7 +23,7 @@ pub(super) fn check(document: &Document) -> Result<(), Invalid> {
                 Ok(false) => format!("is no {}", document.type_name(&field.schema)),
                 Err(why) => why,
             };
-            let what = format!("the default {} of field {:?} {why}", crate::shortened(default), field.name);
+            let what = format!("the default {} of field {:?} {why}", default.shortened(), field.name);
             return Err(Invalid::new(&format!("/{}", named.name), what));
         }
     }
@@ -33,13 +33,13 @@ pub(super) fn check(document: &Document) -> Result<(), Invalid> {
 struct Check<'a> {
     document: &'a Document,
     /// Whether a value (by address) matches a record type; `None` while that is being checked.
-    records: HashMap<(usize, *const Value), Option<bool>>,
+    records: HashMap<(usize, *const Json), Option<bool>>,
     budget: Budget,
 }
 
 impl Check<'_> {
     /// An error aborts the whole check.
-    fn allows(&mut self, schema: &Schema, value: &Value, depth: usize) -> Result<bool, String> {
+    fn allows(&mut self, schema: &Schema, value: &Json, depth: usize) -> Result<bool, String> {
         if depth > VALUE_DEPTH_MAX {
             return Err(format!("is nested deeper than the limit of {VALUE_DEPTH_MAX} levels"));
         }
@@ -47,14 +47,15 @@ impl Check<'_> {
             return Err(format!("passes the limit of {STEPS_MAX} values in the defaults of a schema"));
         }
         Ok(match (&schema.shape, value) {
-            (Shape::Null, Value::Null)
-            | (Shape::Boolean, Value::Bool(_))
-            | (Shape::Float | Shape::Double, Value::Number(_))
-            | (Shape::Bytes | Shape::String, Value::String(_)) => true,
-            (Shape::Int, value) => value.as_i64().is_some_and(|value| i32::try_from(value).is_ok()),
-            (Shape::Long, value) => value.is_i64(),
-            (Shape::Array(items), Value::Array(values)) => self.allows_all(items, values.iter(), depth)?,
-            (Shape::Map(items), Value::Object(values)) => self.allows_all(items, values.values(), depth)?,
+            (Shape::Null, Json::Null)
+            | (Shape::Boolean, Json::Bool(_))
+            | (Shape::Float | Shape::Double, Json::Number(_))
+            | (Shape::Bytes | Shape::String, Json::String(_)) => true,
+            (Shape::Int, value) => value.as_integer::<i32>().is_some(),
+            (Shape::Long, value) => value.as_integer::<i64>().is_some(),
+            (Shape::Float | Shape::Double, Json::String(text)) => is_non_finite(text),
+            (Shape::Array(items), Json::Array(values)) => self.allows_all(items, values.iter(), depth)?,
+            (Shape::Map(items), Json::Object(values)) => self.allows_all(items, values.values(), depth)?,
             (Shape::Union(branches), value) => {
                 let mut verdicts = branches.iter().map(|branch| self.allows(branch, value, depth + 1));
                 verdicts.find(|verdict| *verdict != Ok(false)).unwrap_or(Ok(false))?
@@ -67,7 +68,7 @@ impl Check<'_> {
     fn allows_all<'v>(
         &mut self,
         schema: &Schema,
-        values: impl Iterator<Item = &'v Value>,
+        values: impl Iterator<Item = &'v Json>,
         depth: usize,
     ) -> Result<bool, String> {
         values
@@ -76,16 +77,12 @@ impl Check<'_> {
             .unwrap_or(Ok(true))
     }
 
-    fn allows_named(&mut self, at: usize, value: &Value, depth: usize) -> Result<bool, String> {
+    fn allows_named(&mut self, at: usize, value: &Json, depth: usize) -> Result<bool, String> {
         let named = &self.document.types[at];
         match (&named.body, value) {
-            (Body::Enum { symbols, .. }, Value::String(symbol)) => {
-                let found = symbols.iter().position(|one| one == symbol);
-                self.budget.spend(found.unwrap_or(symbols.len()) / 16);
-                Ok(found.is_some())
-            }
-            (Body::Fixed { .. }, Value::String(_)) => Ok(true),
-            (Body::Record { fields, .. }, Value::Object(values)) => {
+            // Avro's parser checks neither the symbol nor the size.
+            (Body::Enum { .. } | Body::Fixed { .. }, Json::String(_)) => Ok(true),
+            (Body::Record { fields, .. }, Json::Object(values)) => {
                 let key = (at, std::ptr::from_ref(value));
                 if let Some(known) = self.records.get(&key) {
                     return known.ok_or_else(|| {
@@ -101,12 +98,7 @@ impl Check<'_> {
         }
     }
 
-    fn allows_record(
-        &mut self,
-        fields: &[Field],
-        values: &Map<String, Value>,
-        depth: usize,
-    ) -> Result<bool, String> {
+    fn allows_record(&mut self, fields: &[Field], values: &Members, depth: usize) -> Result<bool, String> {
         for field in fields {
             let Some(value) = values.get(&field.name).or(field.default.as_ref()) else { return Ok(false) };
             self.budget.spend(field.name.len() / 256);

@@ -1,13 +1,14 @@
-//! Encodes JSON in Avro's binary encoding. A union value may name its branch, as in Avro's JSON encoding; otherwise the
-//! first branch that accepts it is used. Missing fields get their defaults.
+//! Encodes JSON in Avro's binary encoding. Missing fields get their defaults. A union's value goes to the first branch
+//! that gives it back unchanged, or else to the one that changes it least; it may also name its branch, as in Avro's
+//! JSON encoding.
 
 use std::collections::{HashMap, HashSet};
 
-use serde_json::{Map, Value};
-
-use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX, is_decimal};
+use super::logical::{self, DecimalType, Temporal};
+use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unwritable;
 use crate::budget::Budget;
+use crate::exact::{Decimal, Json, Members};
 
 /// The step budget of a record, and the addition per value. It bounds defaults and failed union branches.
 const STEPS_MIN: usize = 1 << 20;
@@ -16,25 +17,53 @@ const STEPS_PER_VALUE: usize = 1_000;
 const ITEMS_PER_STEP: usize = 16;
 /// Defaults may fill a record up to this size.
 const FILLED_BYTES_MAX: usize = 256 << 20;
-/// A decimal is padded to a `fixed` of at most this size.
-const DECIMAL_BYTES_MAX: usize = 1_024;
 /// The maximum number of symbols or branches in a message.
 const LISTED_MAX: usize = 50;
 
-/// An error names the field that does not match the schema.
-pub fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
-    let mut writer = Writer {
-        document,
-        bytes: Vec::new(),
-        is_default: false,
-        depth: 0,
-        budget: Budget::new(STEPS_MIN),
-        uncounted: Some(value),
-        beyond_limit: None,
-        choices: HashMap::new(),
+/// How much a value changes when it is written and read again. Each kind outweighs any realistic count of the former.
+const RESPELLED: u64 = 1;
+const ROUNDED_TO_DOUBLE: u64 = 1 << 20;
+const ROUNDED_TO_FLOAT: u64 = 1 << 40;
+
+/// Whether a union's value is `{"BRANCH":value}`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Naming {
+    Never,
+    Preferred,
+    Always,
+}
+
+/// With `has_branches`, every union value other than null must name its branch. Otherwise names are recognized only if
+/// the record does not fit without them, because a map can look the same. An error names the field that does not match.
+pub fn encode(document: &Document, value: &Json, has_branches: bool) -> Result<Vec<u8>, Unwritable> {
+    let write = |naming| {
+        let mut writer = Writer {
+            document,
+            naming,
+            bytes: Vec::new(),
+            change: 0,
+            is_choosing: false,
+            is_default: false,
+            depth: 0,
+            budget: Budget::new(STEPS_MIN),
+            uncounted: Some(value),
+            beyond_limit: None,
+            choices: HashMap::new(),
+        };
+        let root = &document.root;
+        match root.shape {
+            // Confluent's serializers write no length here.
+            Shape::Bytes => {
+                writer.binary(&root.properties, value).map_err(|it| misfit(&it, value, &ValuePath::Root))
+            }
+            _ => writer.value(root, value, &ValuePath::Root).map(|()| writer.bytes),
+        }
     };
-    writer.value(&document.root, value, &ValuePath::Root)?;
-    Ok(writer.bytes)
+    if has_branches {
+        write(Naming::Always)
+    } else {
+        write(Naming::Never).or_else(|_| write(Naming::Preferred))
+    }
 }
 
 /// The path to the value being written.
@@ -54,20 +83,32 @@ impl std::fmt::Display for ValuePath<'_> {
     }
 }
 
+fn misfit(expected: &str, value: &Json, place: &ValuePath<'_>) -> Unwritable {
+    Unwritable::new(place.to_string(), format!("{expected} is expected, not {}", value.shortened()))
+}
+
+/// A union's branch by its index, and the value to write with it.
+type Attempt<'v> = (usize, &'v Json);
+
 struct Writer<'a> {
     document: &'a Document,
+    naming: Naming,
     bytes: Vec<u8>,
-    /// Set while writing a field's default, in which a decimal is given as bytes.
+    /// The sum of the changes to the values written so far.
+    change: u64,
+    /// Set while branches are compared, the only time that `change` must be right.
+    is_choosing: bool,
+    /// Set while writing a field's default, which is given in its underlying type.
     is_default: bool,
     depth: usize,
     budget: Budget,
     /// The whole value, until its size has been added to the budget.
-    uncounted: Option<&'a Value>,
+    uncounted: Option<&'a Json>,
     /// Once a limit is exceeded, no other union branch is tried.
     beyond_limit: Option<Unwritable>,
-    /// By the addresses of a union and a value: the attempt that succeeded, or the error. Without this cache, a value
+    /// By the addresses of a union and a value: the attempt that was chosen, or the error. Without this cache, a value
     /// in nested unions of similar records is written once per combination of branches.
-    choices: HashMap<(*const Schema, *const Value), Result<usize, Unwritable>>,
+    choices: HashMap<(*const Schema, *const Json), Result<usize, Unwritable>>,
 }
 
 impl Writer<'_> {
@@ -81,13 +122,25 @@ impl Writer<'_> {
         self.bytes.push(left as u8);
     }
 
+    fn count(&mut self, count: usize) {
+        self.long(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
     fn counted(&mut self, bytes: &[u8]) {
-        self.long(i64::try_from(bytes.len()).unwrap_or(i64::MAX));
+        self.count(bytes.len());
         self.bytes.extend_from_slice(bytes);
     }
 
-    fn value(&mut self, schema: &Schema, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
-        if let Some(why) = self.exceeded_limit(1 + value.as_str().map_or(0, str::len) / ITEMS_PER_STEP) {
+    /// Adds to `change`. A default takes the first branch that fits, as Avro specifies.
+    fn changed(&mut self, amount: impl FnOnce() -> u64) {
+        if self.is_choosing && !self.is_default {
+            self.change = self.change.saturating_add(amount());
+        }
+    }
+
+    fn value(&mut self, schema: &Schema, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+        let length = value.as_str().or(value.as_number()).map_or(0, str::len);
+        if let Some(why) = self.exceeded_limit(1 + length / ITEMS_PER_STEP) {
             let place = crate::beginning(&place.to_string(), 100);
             return Err(self.beyond_limit.insert(Unwritable::new(place, why)).clone());
         }
@@ -102,7 +155,7 @@ impl Writer<'_> {
         if !self.budget.spend(steps)
             && let Some(whole) = self.uncounted.take()
         {
-            self.budget.raise(crate::size(whole).saturating_mul(STEPS_PER_VALUE));
+            self.budget.raise(whole.size().saturating_mul(STEPS_PER_VALUE));
         }
         if self.depth >= VALUE_DEPTH_MAX {
             Some(format!(
@@ -119,114 +172,229 @@ impl Writer<'_> {
         }
     }
 
-    fn shape(&mut self, schema: &Schema, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
-        let wrong = || {
-            let expected = self.document.type_name(schema);
-            Unwritable::new(
-                place.to_string(),
-                format!("{expected} is expected, not {}", crate::shortened(value)),
-            )
-        };
+    fn shape(&mut self, schema: &Schema, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
         match (&schema.shape, value) {
-            (Shape::Null, Value::Null) => {}
-            (Shape::Boolean, Value::Bool(value)) => self.bytes.push((*value).into()),
-            (Shape::Int, value) => {
-                let value = whole(value).filter(|value| i32::try_from(*value).is_ok()).ok_or_else(wrong)?;
-                self.long(value);
-            }
-            (Shape::Long, value) => {
-                let value = whole(value).ok_or_else(wrong)?;
-                self.long(value);
-            }
-            (Shape::Float, value) => {
-                let value = float(value).ok_or_else(wrong)?;
-                self.bytes.extend((value as f32).to_le_bytes());
-            }
-            (Shape::Double, value) => {
-                let value = float(value).ok_or_else(wrong)?;
-                self.bytes.extend(value.to_le_bytes());
-            }
-            (Shape::Bytes, value) if is_decimal(&schema.properties) && !self.is_default => {
-                let unscaled = unscaled(&schema.properties, value).ok_or_else(wrong)?;
-                self.counted(&shortest(unscaled));
-            }
-            (Shape::Bytes, Value::String(text)) => {
-                let bytes = latin(text).ok_or_else(wrong)?;
-                self.counted(&bytes);
-            }
-            (Shape::String, Value::String(text)) => self.counted(text.as_bytes()),
-            (Shape::Array(items), Value::Array(values)) => {
+            (Shape::Array(items), Json::Array(values)) => {
                 if !values.is_empty() {
-                    self.long(i64::try_from(values.len()).unwrap_or(i64::MAX));
+                    self.count(values.len());
                     for (index, value) in values.iter().enumerate() {
                         self.value(items, value, &ValuePath::Item(place, index))?;
                     }
                 }
                 self.bytes.push(0);
+                Ok(())
             }
-            (Shape::Map(items), Value::Object(values)) => {
+            (Shape::Map(items), Json::Object(values)) => {
                 if !values.is_empty() {
-                    self.long(i64::try_from(values.len()).unwrap_or(i64::MAX));
+                    self.count(values.len());
                     for (key, value) in values {
                         self.counted(key.as_bytes());
                         self.value(items, value, &ValuePath::Field(place, key))?;
                     }
                 }
                 self.bytes.push(0);
+                Ok(())
             }
-            (Shape::Union(branches), value) => self.union(branches, value, place)?,
-            (Shape::Named(at), value) => self.named(*at, value, place)?,
-            _ => return Err(wrong()),
+            (Shape::Union(branches), _) => self.union(branches, value, place),
+            (Shape::Named(at), _) => self.named(*at, value, place),
+            _ => self.primitive(schema, value).map_err(|expected| misfit(&expected, value, place)),
+        }
+    }
+
+    /// The error says what is expected, here and in the functions that this one calls.
+    fn primitive(&mut self, schema: &Schema, value: &Json) -> Result<(), String> {
+        match (&schema.shape, value) {
+            (Shape::Null, Json::Null) => {}
+            (Shape::Boolean, Json::Bool(value)) => self.bytes.push((*value).into()),
+            (Shape::Int | Shape::Long, _) => self.integer(schema, value)?,
+            (Shape::Float | Shape::Double, _) => self.float(schema.shape == Shape::Double, value)?,
+            (Shape::Bytes, _) => self.binary(&schema.properties, value).map(|bytes| self.counted(&bytes))?,
+            (Shape::String, Json::String(text)) => {
+                if self.is_uuid(&schema.properties) && logical::uuid(text).is_none() {
+                    return Err("a UUID such as \"0f8fad5b-d9cb-469f-a165-70867728950e\"".to_owned());
+                }
+                self.counted(text.as_bytes());
+            }
+            _ => return Err(self.document.type_name(schema).to_owned()),
         }
         Ok(())
     }
 
-    fn union(&mut self, branches: &[Schema], value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+    fn is_uuid(&self, properties: &Members) -> bool {
+        !self.is_default && logical::name(properties) == Some("uuid")
+    }
+
+    fn integer(&mut self, schema: &Schema, value: &Json) -> Result<(), String> {
+        let is_long = schema.shape == Shape::Long;
+        let temporal = Temporal::of(&schema.properties, is_long).filter(|_| !self.is_default);
+        let number = value.as_integer().or_else(|| {
+            self.changed(|| RESPELLED);
+            match value {
+                Json::String(text) => temporal?.count(text),
+                _ => value.as_decimal()?.to_i128()?.try_into().ok(),
+            }
+        });
+        let is_allowed = |number: &i64| {
+            (is_long || i32::try_from(*number).is_ok()) && temporal.is_none_or(|it| it.allows(*number))
+        };
+        let expected =
+            || temporal.map_or_else(|| self.document.type_name(schema).to_owned(), Temporal::expected);
+        let number = number.filter(is_allowed).ok_or_else(expected)?;
+        self.long(number);
+        Ok(())
+    }
+
+    fn float(&mut self, is_double: bool, value: &Json) -> Result<(), String> {
+        let name = if is_double { "double" } else { "float" };
+        let text = value.as_number().or(value.as_str().filter(|text| is_non_finite(text))).ok_or(name)?;
+        // Each type is parsed by itself, since rounding twice can give another result.
+        let (wide, narrow): (f64, f32) = text.parse().ok().zip(text.parse().ok()).ok_or(name)?;
+        let stored = if is_double { wide } else { narrow.into() };
+        if value.as_number().is_some() {
+            if stored.is_infinite() || (stored == 0.0 && value.as_decimal().is_some_and(|it| !it.is_zero())) {
+                return Err(format!("a number in the range of {name}"));
+            }
+            self.changed(|| {
+                let shortest = if is_double { format!("{wide:e}") } else { format!("{narrow:e}") };
+                // Other programs widen a float, so it must also be the same as a double.
+                let is_same =
+                    Decimal::parse(&shortest) == value.as_decimal() && stored.to_bits() == wide.to_bits();
+                match (is_same, is_double) {
+                    (true, _) => u64::from(!text.contains(['.', 'e', 'E'])) * RESPELLED,
+                    (false, true) => ROUNDED_TO_DOUBLE,
+                    (false, false) => ROUNDED_TO_FLOAT,
+                }
+            });
+        }
+        match is_double {
+            true => self.bytes.extend(wide.to_le_bytes()),
+            false => self.bytes.extend(narrow.to_le_bytes()),
+        }
+        Ok(())
+    }
+
+    /// The content of a `bytes`, or of a `fixed` before it is padded.
+    fn binary(&mut self, properties: &Members, value: &Json) -> Result<Vec<u8>, String> {
+        let Some(decimal) = DecimalType::of(properties).filter(|_| !self.is_default) else {
+            let text = value.as_str().ok_or("bytes")?;
+            let bytes = text.chars().map(|c| u8::try_from(c).ok()).collect::<Option<_>>();
+            return Ok(bytes.ok_or("a string with one character up to U+00FF for each byte")?);
+        };
+        let bytes = decimal.bytes(value)?;
+        self.budget.spend(bytes.len());
+        self.changed(|| {
+            u64::from(value.as_str() != Some(&logical::decimal_text(&bytes, decimal.scale))) * RESPELLED
+        });
+        Ok(bytes)
+    }
+
+    fn fixed(&mut self, named: &Named, size: usize, value: &Json) -> Result<(), String> {
+        let uuid = value.as_str().filter(|_| self.is_uuid(&named.properties)).and_then(logical::uuid);
+        let bytes = if let Some(uuid) = uuid {
+            self.changed(|| RESPELLED);
+            Some(uuid.to_vec())
+        } else if DecimalType::of(&named.properties).is_some() && !self.is_default {
+            logical::widened(&self.binary(&named.properties, value)?, size)
+        } else {
+            self.binary(&named.properties, value).ok()
+        };
+        let bytes = bytes.filter(|bytes| bytes.len() == size);
+        self.bytes.extend(bytes.ok_or_else(|| format!("{} of {size} bytes", named.name))?);
+        Ok(())
+    }
+
+    fn union(&mut self, branches: &[Schema], value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
         let attempts = self.attempts(branches, value);
         let key = (branches.as_ptr(), std::ptr::from_ref(value));
-        let is_kept = attempts.len() > 1 && value.is_object();
-        let first = if is_kept { self.choices.get(&key).cloned().unwrap_or(Ok(0))? } else { 0 };
-        let (start, mut why) = (self.bytes.len(), None);
-        for (attempt, (index, value)) in attempts.into_iter().enumerate().skip(first) {
-            self.long(i64::try_from(index).unwrap_or(i64::MAX));
-            let Err(error) = self.value(&branches[index], value, place) else {
-                if attempt > 0 && is_kept {
-                    self.choices.insert(key, Ok(attempt));
+        match (&attempts[..], self.choices.get(&key).cloned()) {
+            ([], _) => {
+                let names = listed(branches.iter().map(|branch| self.document.type_name(branch)), " or ");
+                let is_unnamed = self.naming == Naming::Always && !self.is_default;
+                let expected = if is_unnamed { format!("{{\"BRANCH\":value}} with {names}") } else { names };
+                Err(misfit(&expected, value, place))
+            }
+            ([only], _) => self.branch(branches, *only, place),
+            (_, Some(chosen)) => self.branch(branches, attempts[chosen?], place),
+            (_, None) => {
+                let was_choosing = std::mem::replace(&mut self.is_choosing, true);
+                let chosen = self.choose(branches, &attempts, place);
+                self.is_choosing = was_choosing;
+                if value.as_object().is_some() {
+                    self.choices.insert(key, chosen.clone());
                 }
-                return Ok(());
-            };
-            self.beyond_limit.clone().map_or(Ok(()), Err)?;
-            self.budget.spend((error.place.len() + error.why.len()) / ITEMS_PER_STEP / ITEMS_PER_STEP);
-            why = why.or(Some(error));
+                chosen.map(|_| ())
+            }
+        }
+    }
+
+    fn branch(
+        &mut self,
+        branches: &[Schema],
+        (index, value): Attempt<'_>,
+        place: &ValuePath<'_>,
+    ) -> Result<(), Unwritable> {
+        self.count(index);
+        self.value(&branches[index], value, place)
+    }
+
+    /// Writes the attempt that changes the value least, and returns its index. The error is that of the first.
+    fn choose(
+        &mut self,
+        branches: &[Schema],
+        attempts: &[Attempt<'_>],
+        place: &ValuePath<'_>,
+    ) -> Result<usize, Unwritable> {
+        let (start, before) = (self.bytes.len(), self.change);
+        let (mut best, mut why): (Option<(u64, usize, Vec<u8>)>, _) = (None, None);
+        for (number, attempt) in attempts.iter().enumerate() {
+            self.change = 0;
+            match self.branch(branches, *attempt, place) {
+                // A branch that the value names is taken whenever it fits.
+                Ok(())
+                    if self.change == 0
+                        || attempts.last().is_some_and(|last| !std::ptr::eq(last.1, attempt.1)) =>
+                {
+                    self.change = self.change.saturating_add(before);
+                    return Ok(number);
+                }
+                Ok(()) if best.as_ref().is_none_or(|(least, ..)| self.change < *least) => {
+                    best = Some((self.change, number, self.bytes.split_off(start)));
+                }
+                Ok(()) => {}
+                Err(error) => {
+                    self.beyond_limit.clone().map_or(Ok(()), Err)?;
+                    self.budget
+                        .spend((error.place.len() + error.why.len()) / ITEMS_PER_STEP / ITEMS_PER_STEP);
+                    why = why.or(Some(error));
+                }
+            }
             self.bytes.truncate(start);
         }
-        let why = why.unwrap_or_else(|| {
-            let expected = listed(branches.iter().map(|branch| self.document.type_name(branch)), " or ");
-            Unwritable::new(
-                place.to_string(),
-                format!("{expected} is expected, not {}", crate::shortened(value)),
-            )
-        });
-        if is_kept {
-            self.choices.insert(key, Err(why.clone()));
-        }
-        Err(why)
+        let Some((change, number, bytes)) = best else { return why.map_or(Ok(0), Err) };
+        self.change = change.saturating_add(before);
+        self.bytes.extend(bytes);
+        Ok(number)
     }
 
-    /// The candidate branches, each with the value to encode. A branch that the value names comes first.
-    fn attempts<'v>(&mut self, branches: &[Schema], value: &'v Value) -> Vec<(usize, &'v Value)> {
+    /// The candidate branches. One that the value names comes first.
+    fn attempts<'v>(&mut self, branches: &[Schema], value: &'v Json) -> Vec<Attempt<'v>> {
         self.budget.spend(branches.len() / ITEMS_PER_STEP);
-        let named =
-            value.as_object().filter(|object| object.len() == 1).and_then(|object| object.iter().next());
-        let wrapped = named.and_then(|(name, inner)| {
-            let is_meant = |branch: &Schema| self.document.type_name(branch) == name;
-            branches.iter().position(is_meant).map(|index| (index, inner))
-        });
-        let plain = branches.iter().enumerate().filter(|(_, branch)| self.may_be(branch, value));
-        wrapped.into_iter().chain(plain.map(|(index, _)| (index, value))).collect()
+        let naming = if self.is_default { Naming::Never } else { self.naming };
+        let mut attempts = Vec::new();
+        let single = value.as_object().filter(|object| object.len() == 1 && naming != Naming::Never);
+        if let Some((name, inner)) = single.and_then(Members::first) {
+            let named =
+                branches.iter().enumerate().filter(|(_, branch)| self.document.type_name(branch) == name);
+            attempts.extend(named.map(|(index, _)| (index, inner)));
+        }
+        if naming != Naming::Always || *value == Json::Null {
+            let plain = branches.iter().enumerate().filter(|(_, branch)| self.may_be(branch, value));
+            attempts.extend(plain.map(|(index, _)| (index, value)));
+        }
+        attempts
     }
 
-    fn symbol(&mut self, symbols: &[String], value: &Value) -> Option<usize> {
+    fn symbol(&mut self, symbols: &[String], value: &Json) -> Option<usize> {
         let value = value.as_str()?;
         let index = symbols.iter().position(|symbol| symbol == value);
         self.budget.spend(index.unwrap_or(symbols.len()) / ITEMS_PER_STEP / 4);
@@ -234,60 +402,46 @@ impl Writer<'_> {
     }
 
     /// Whether the JSON type of `value` suits a branch, so that an error can name what is wrong inside it.
-    fn may_be(&mut self, branch: &Schema, value: &Value) -> bool {
+    fn may_be(&mut self, branch: &Schema, value: &Json) -> bool {
         match (&branch.shape, value) {
-            (Shape::Null, value) => value.is_null(),
-            (Shape::Boolean, value) => value.is_boolean(),
-            (Shape::Int | Shape::Long, value) => whole(value).is_some() && value.is_number(),
-            (Shape::Float | Shape::Double, value) => float(value).is_some(),
-            (Shape::Bytes, value) if is_decimal(&branch.properties) => value.is_string() || value.is_number(),
-            (Shape::Bytes | Shape::String, value) => value.is_string(),
-            (Shape::Array(_), value) => value.is_array(),
-            (Shape::Map(_), value) => value.is_object(),
-            (Shape::Union(_), _) => false,
-            (Shape::Named(at), value) => match &self.document.types[*at].body {
-                Body::Record { .. } => value.is_object(),
+            (Shape::Null, Json::Null)
+            | (Shape::Boolean, Json::Bool(_))
+            | (Shape::Int | Shape::Long | Shape::Float | Shape::Double, Json::Number(_))
+            | (Shape::Bytes | Shape::String, Json::String(_))
+            | (Shape::Array(_), Json::Array(_))
+            | (Shape::Map(_), Json::Object(_)) => true,
+            (Shape::Int | Shape::Long, Json::String(_)) => {
+                Temporal::of(&branch.properties, branch.shape == Shape::Long).is_some()
+            }
+            (Shape::Float | Shape::Double, Json::String(text)) => is_non_finite(text),
+            (Shape::Bytes, Json::Number(_)) => DecimalType::of(&branch.properties).is_some(),
+            (Shape::Named(at), _) => match &self.document.types[*at].body {
+                Body::Record { .. } => value.as_object().is_some(),
                 Body::Enum { symbols, .. } => self.symbol(symbols, value).is_some(),
-                Body::Fixed { .. } => value.is_string() || value.is_number(),
+                Body::Fixed { .. } => matches!(value, Json::String(_) | Json::Number(_)),
             },
+            _ => false,
         }
     }
 
-    fn named(&mut self, at: usize, value: &Value, place: &ValuePath<'_>) -> Result<(), Unwritable> {
-        let document = self.document;
-        let named = &document.types[at];
-        let wrong = |expected: String| {
-            Unwritable::new(
-                place.to_string(),
-                format!("{expected} is expected, not {}", crate::shortened(value)),
-            )
-        };
-        match (&named.body, value) {
-            (Body::Record { fields, .. }, Value::Object(values)) => self.record(fields, values, place),
-            (Body::Record { .. }, _) => Err(wrong(format!("an object ({})", named.name))),
-            (Body::Enum { symbols, .. }, value) => {
+    fn named(&mut self, at: usize, value: &Json, place: &ValuePath<'_>) -> Result<(), Unwritable> {
+        let named = &self.document.types[at];
+        let written = match (&named.body, value) {
+            (Body::Record { fields, .. }, Json::Object(values)) => return self.record(fields, values, place),
+            (Body::Record { .. }, _) => Err(format!("an object ({})", named.name)),
+            (Body::Enum { symbols, .. }, _) => {
                 let expected = || format!("one of {}", listed(symbols.iter().map(String::as_str), ", "));
-                let index = self.symbol(symbols, value).ok_or_else(|| wrong(expected()))?;
-                self.long(i64::try_from(index).unwrap_or(i64::MAX));
-                Ok(())
+                self.symbol(symbols, value).map(|index| self.count(index)).ok_or_else(expected)
             }
-            (Body::Fixed { size }, value) => {
-                let bytes = if is_decimal(&named.properties) && !self.is_default {
-                    unscaled(&named.properties, value).and_then(|unscaled| widened(unscaled, *size))
-                } else {
-                    value.as_str().and_then(latin).filter(|bytes| bytes.len() == *size)
-                };
-                let bytes = bytes.ok_or_else(|| wrong(format!("{} of {size} bytes", named.name)))?;
-                self.bytes.extend(bytes);
-                Ok(())
-            }
-        }
+            (Body::Fixed { size }, _) => self.fixed(named, *size, value),
+        };
+        written.map_err(|expected| misfit(&expected, value, place))
     }
 
     fn record(
         &mut self,
         fields: &[Field],
-        values: &Map<String, Value>,
+        values: &Members,
         place: &ValuePath<'_>,
     ) -> Result<(), Unwritable> {
         let mut given = 0;
@@ -300,6 +454,7 @@ impl Writer<'_> {
                     self.value(&field.schema, value, &here)?;
                 }
                 (None, Some(default)) => {
+                    self.changed(|| RESPELLED);
                     let was_default = std::mem::replace(&mut self.is_default, true);
                     let written = self.value(&field.schema, default, &here);
                     self.is_default = was_default;
@@ -332,126 +487,7 @@ fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>, separator: &str) ->
     names.take(LISTED_MAX).chain(more).collect::<Vec<_>>().join(separator)
 }
 
-/// An integer, or a float without a fraction.
-fn whole(value: &Value) -> Option<i64> {
-    value
-        .as_i64()
-        .or_else(|| value.as_f64().filter(|it| it.fract() == 0.0 && it.abs() < 9e15).map(|it| it as i64))
-}
-
-fn float(value: &Value) -> Option<f64> {
-    match value.as_str() {
-        Some("NaN") => Some(f64::NAN),
-        Some("Infinity") => Some(f64::INFINITY),
-        Some("-Infinity") => Some(f64::NEG_INFINITY),
-        _ => value.as_f64(),
-    }
-}
-
-/// A byte for each character, where all are of ISO 8859-1.
-fn latin(text: &str) -> Option<Vec<u8>> {
-    text.chars().map(|c| u8::try_from(c).ok()).collect()
-}
-
-/// The unscaled value of a decimal, from a string or number with at most `scale` fractional digits.
-fn unscaled(properties: &Map<String, Value>, value: &Value) -> Option<i128> {
-    let scale = properties.get("scale").map_or(Some(0), Value::as_u64)?;
-    let scale = usize::try_from(scale).ok().filter(|scale| *scale <= 38)?;
-    let text = match value {
-        Value::String(text) => text.clone(),
-        Value::Number(number) => number.to_string(),
-        _ => return None,
-    };
-    let (whole, part) = text.split_once('.').unwrap_or((&text, ""));
-    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-    let kept = part.trim_end_matches('0');
-    if kept.len() > scale || !is_digits(part) || !is_digits(whole.trim_start_matches('-')) {
-        return None;
-    }
-    format!("{whole}{kept:0<scale$}").parse().ok()
-}
-
-/// The shortest two's complement representation.
-fn shortest(value: i128) -> Vec<u8> {
-    let bytes = value.to_be_bytes();
-    let says_nothing = |at: &usize| {
-        let sign = if value < 0 { 0xff } else { 0 };
-        bytes[*at] == sign && bytes.get(at + 1).is_some_and(|next| (next ^ sign) & 0x80 == 0)
-    };
-    let from = (0..bytes.len()).take_while(says_nothing).count();
-    bytes[from..].to_vec()
-}
-
-fn widened(value: i128, size: usize) -> Option<Vec<u8>> {
-    let short = shortest(value);
-    let sign = if value < 0 { 0xff } else { 0 };
-    let missing = size.checked_sub(short.len()).filter(|_| size <= DECIMAL_BYTES_MAX)?;
-    Some(std::iter::repeat_n(sign, missing).chain(short).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::super::decode::decode;
-    use super::super::parse::parse;
-    use super::*;
-
-    const ORDER: &str = r#"{"type":"record","name":"Order","fields":[
-        {"name":"id","type":"long"},
-        {"name":"note","type":["null","string"],"default":null},
-        {"name":"price","type":{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}},
-        {"name":"tags","type":{"type":"array","items":"string"},"default":[]},
-        {"name":"counts","type":{"type":"map","values":"int"},"default":{}},
-        {"name":"state","type":{"type":"enum","name":"State","symbols":["NEW","PAID"]},"default":"NEW"},
-        {"name":"weight","type":"double","default":1.5}]}"#;
-
-    #[test]
-    fn what_is_written_is_read_again() {
-        let document = parse(ORDER, &[], true).unwrap();
-        let value = json!({"id": -3, "note": "a", "price": "-12.30", "tags": ["x", "y"], "counts": {"a": 1},
-            "state": "PAID", "weight": 2.25});
-        assert_eq!(decode(&document, &encode(&document, &value).unwrap()).unwrap(), value);
-        let short = json!({"id": 1, "price": 3, "note": {"string": "b"}});
-        let whole = json!({"id": 1, "note": "b", "price": "3.00", "tags": [], "counts": {}, "state": "NEW", "weight": 1.5});
-        assert_eq!(decode(&document, &encode(&document, &short).unwrap()).unwrap(), whole);
-    }
-
-    #[test]
-    fn the_field_that_does_not_fit_is_named() {
-        let document = parse(ORDER, &[], true).unwrap();
-        for (value, words) in [
-            (json!({"id": "x", "price": 1}), ".id: long is expected, not \"x\""),
-            (json!({"id": 1}), ".price: the field is missing"),
-            (json!({"id": 1, "price": 1, "tags": ["a", 2]}), ".tags[1]: string"),
-            (json!({"id": 1, "price": 1, "state": "OLD"}), ".state: one of NEW, PAID"),
-            (json!({"id": 1, "price": 1, "colour": 1}), ".colour: the schema has no such field"),
-            (json!({"id": 1, "price": "1.234"}), ".price"),
-            (json!([1]), "an object (Order)"),
-        ] {
-            let said = encode(&document, &value).unwrap_err().to_string();
-            assert!(said.contains(words), "{said}");
-        }
-    }
-
-    #[test]
-    fn bytes_that_are_no_value_end_with_a_place() {
-        let document = parse(r#"{"type":"array","items":"null"}"#, &[], true).unwrap();
-        let endless = [&[0xfe; 9][..], &[1]].concat();
-        assert!(decode(&document, &endless).is_err());
-        let document = parse("\"string\"", &[], true).unwrap();
-        assert!(decode(&document, &[200, 1, 65]).unwrap_err().to_string().contains("at byte 2"));
-        assert!(decode(&document, &[2, 65, 0]).unwrap_err().to_string().contains("follow"));
-    }
-
-    #[test]
-    fn decimals_take_as_few_bytes_as_they_need() {
-        for (value, bytes) in
-            [(0, vec![0]), (127, vec![127]), (128, vec![0, 128]), (-1, vec![255]), (-129, vec![255, 127])]
-        {
-            assert_eq!(shortest(value), bytes, "{value}");
-        }
-        assert_eq!(widened(-2, 3), Some(vec![255, 255, 254]));
-        assert_eq!(widened(70_000, 2), None);
-    }
+/// JSON has no NaN or infinity, so these are strings.
+pub(super) fn is_non_finite(text: &str) -> bool {
+    matches!(text, "NaN" | "Infinity" | "-Infinity")
 }

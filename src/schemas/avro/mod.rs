@@ -5,21 +5,22 @@ pub mod compatibility;
 pub mod decode;
 mod defaults;
 pub mod encode;
+mod logical;
 pub mod parse;
 pub mod print;
+#[cfg(test)]
+mod tests;
 
-use serde_json::{Map, Value};
+use crate::VALUE_DEPTH_MAX;
+use crate::exact::{Json, Members};
 
-/// The maximum nesting of a record or default; a union counts as a level. JSON input has at most 128 levels and stays
-/// below it.
-const VALUE_DEPTH_MAX: usize = 300;
 /// The maximum nesting of types, following names.
 const TYPE_DEPTH_MAX: usize = 5_000;
 
 /// A schema with all named types that it mentions.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// Named types in order of definition, those of the references first.
+    /// Named types in order of first mention, those of the references first.
     pub types: Vec<Named>,
     /// The index of the first type that the schema's own text defines.
     pub own_from: usize,
@@ -31,7 +32,7 @@ pub struct Document {
 pub struct Schema {
     pub shape: Shape,
     /// Attributes that Avro does not define, including `logicalType`.
-    pub properties: Map<String, Value>,
+    pub properties: Members,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +59,7 @@ pub struct Named {
     pub aliases: Vec<String>,
     pub doc: Option<String>,
     pub body: Body,
-    pub properties: Map<String, Value>,
+    pub properties: Members,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -73,24 +74,19 @@ pub struct Field {
     pub name: String,
     pub doc: Option<String>,
     pub schema: Schema,
-    pub default: Option<Value>,
+    pub default: Option<Json>,
     /// `descending` or `ignore`; `None` is ascending.
     pub order: Option<String>,
     pub aliases: Vec<String>,
-    pub properties: Map<String, Value>,
+    pub properties: Members,
 }
 
 impl Schema {
     /// A type without properties.
     #[must_use]
     pub fn plain(shape: Shape) -> Self {
-        Self { shape, properties: Map::new() }
+        Self { shape, properties: Members::new() }
     }
-}
-
-/// Whether a type with these properties holds a decimal.
-fn is_decimal(properties: &Map<String, Value>) -> bool {
-    properties.get("logicalType").is_some_and(|kind| kind == "decimal")
 }
 
 impl Named {
@@ -102,6 +98,14 @@ impl Named {
 }
 
 impl Document {
+    /// The fields of the outermost record.
+    #[must_use]
+    pub fn field_names(&self) -> Vec<String> {
+        let Shape::Named(at) = self.root.shape else { return Vec::new() };
+        let Body::Record { fields, .. } = &self.types[at].body else { return Vec::new() };
+        fields.iter().map(|field| field.name.clone()).collect()
+    }
+
     /// A type's name in messages, and in JSON that names a union branch.
     #[must_use]
     pub fn type_name<'a>(&'a self, schema: &'a Schema) -> &'a str {

@@ -1,14 +1,14 @@
-//! Parses an Avro schema by the rules of Avro's own parser: names inherit the enclosing namespace, a name is defined
-//! once, and a union contains no union and no type twice.
+//! Parses an Avro schema by the rules of Avro's own parser: names inherit the enclosing namespace, a name has one
+//! meaning wherever it is defined, and a union contains no union and no type twice.
 
 use std::collections::{HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
-use serde_json::{Map, Value};
-
+use super::print::double;
 use super::{Body, Document, Field, Named, Schema, Shape};
-use crate::Invalid;
 use crate::budget::Budget;
+use crate::exact::{Json, Members};
+use crate::{Invalid, SCHEMA_DEPTH_MAX};
 
 /// The attributes that Avro defines for a type; all others are properties.
 const OF_TYPES: &[&str] =
@@ -17,48 +17,68 @@ const OF_FIELDS: &[&str] = &["type", "name", "doc", "aliases", "default", "order
 /// The limit on the total size of all fully qualified type names, counting each use.
 const NAME_BYTES_MAX: usize = 64 << 20;
 
-/// `references` are the schemas whose types `text` may name, in dependency order. Defaults are validated only if
-/// `is_new`, because older Avro releases accepted invalid ones.
+/// `references` are the schemas whose types `text` may name, in dependency order. Defaults and namespaces are validated
+/// only if `is_new`, because older Avro releases accepted invalid ones.
 pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, Invalid> {
     let mut reader = Reader {
         types: Vec::new(),
         by_name: HashMap::new(),
+        undefined: HashMap::new(),
+        is_reordered: false,
         name_bytes: Budget::new(NAME_BYTES_MAX),
         is_new: false,
     };
     for reference in references {
-        reader.read(&crate::parse_json(reference)?, "", "")?;
+        reader.whole(reference)?;
     }
     let own_from = reader.types.len();
     reader.is_new = is_new;
-    // Clients send `string` as often as `"string"`.
-    let root = match crate::parse_json(text) {
-        Ok(value) => reader.read(&value, "", "")?,
-        Err(_) if Schema::of_word(text.trim()).is_some() => {
-            reader.read(&Value::String(text.trim().to_owned()), "", "")?
-        }
-        Err(error) => return Err(error),
-    };
+    let root = reader.whole(text)?;
     let types =
         reader.types.into_iter().map(|named| named.ok_or_else(|| Invalid::new("", "a type is not complete")));
     let document = Document { types: types.collect::<Result<_, _>>()?, own_from, root };
+    if reader.is_reordered {
+        document.check_depth()?;
+    }
     if is_new {
         super::defaults::check(&document)?;
     }
     Ok(document)
 }
 
+/// The JSON of a schema. Avro's parser allows comments, and keeps a number with a fraction or exponent as a double.
+fn json(text: &str) -> Result<Json, Invalid> {
+    let text = text.trim_start_matches('\u{feff}');
+    // Clients send `string` as often as `"string"`.
+    if Schema::of_word(text.trim()).is_some() {
+        return Ok(text.trim().into());
+    }
+    let mut json =
+        Json::parse_with_comments(text, SCHEMA_DEPTH_MAX).map_err(|why| Invalid::not_json(&why))?;
+    json.walk(&mut |part| {
+        let inexact = part.as_number().filter(|text| text.contains(['.', 'e', 'E']));
+        if let Some(number) = inexact.and_then(|text| text.parse().ok()) {
+            *part = double(number);
+        }
+    });
+    Ok(json)
+}
+
 struct Reader {
-    /// `None` while a type is being parsed; it may refer to itself.
+    /// `None` until a type has been parsed; it may be used earlier.
     types: Vec<Option<Named>>,
     by_name: HashMap<String, usize>,
+    /// The types whose definition has not begun, each with the error for its first use.
+    undefined: HashMap<usize, Invalid>,
+    /// Whether a type was used before its definition.
+    is_reordered: bool,
     name_bytes: Budget,
     is_new: bool,
 }
 
 impl Schema {
     /// A primitive type.
-    fn of_word(word: &str) -> Option<Self> {
+    pub(super) fn of_word(word: &str) -> Option<Self> {
         Some(Self::plain(match word {
             "null" => Shape::Null,
             "boolean" => Shape::Boolean,
@@ -74,11 +94,22 @@ impl Schema {
 }
 
 impl Reader {
-    fn read(&mut self, value: &Value, space: &str, path: &str) -> Result<Schema, Invalid> {
+    fn whole(&mut self, text: &str) -> Result<Schema, Invalid> {
+        let schema = self.read(&json(text)?, "", "")?;
+        self.undefined.drain().min_by_key(|(at, _)| *at).map_or(Ok(schema), |(_, error)| Err(error))
+    }
+
+    fn reserve(&mut self, name: String) -> usize {
+        self.by_name.insert(name, self.types.len());
+        self.types.push(None);
+        self.types.len() - 1
+    }
+
+    fn read(&mut self, value: &Json, space: &str, path: &str) -> Result<Schema, Invalid> {
         match value {
-            Value::String(word) => self.named(word, space, path),
-            Value::Array(branches) => self.union(branches, space, path),
-            Value::Object(object) => self.object(object, space, path),
+            Json::String(word) => self.named(word, space, path),
+            Json::Array(branches) => self.union(branches, space, path),
+            Json::Object(object) => self.object(object, space, path),
             _ => Err(Invalid::new(path, "a type is expected: a name, an object or an array")),
         }
     }
@@ -104,14 +135,19 @@ impl Reader {
             return Ok(schema);
         }
         let name = self.full_name(word, space)?;
-        let at = self.by_name.get(&name).or_else(|| self.by_name.get(word));
-        let at = at.ok_or_else(|| {
-            Invalid::new(path, format!("type {word:?} is not defined; it may be missing in the references"))
-        })?;
-        Ok(Schema::plain(Shape::Named(*at)))
+        let defined = |name: &str| self.by_name.get(name).filter(|at| !self.undefined.contains_key(at));
+        let known = defined(&name).or_else(|| defined(word)).or_else(|| self.by_name.get(&name)).copied();
+        let at = known.unwrap_or_else(|| {
+            let at = self.reserve(name);
+            let what = format!("type {word:?} is not defined; it may be missing in the references");
+            self.undefined.insert(at, Invalid::new(path, what));
+            self.is_reordered = true;
+            at
+        });
+        Ok(Schema::plain(Shape::Named(at)))
     }
 
-    fn union(&mut self, branches: &[Value], space: &str, path: &str) -> Result<Schema, Invalid> {
+    fn union(&mut self, branches: &[Json], space: &str, path: &str) -> Result<Schema, Invalid> {
         let mut read: Vec<Schema> = Vec::with_capacity(branches.len());
         let mut keys = HashSet::new();
         for (index, branch) in branches.iter().enumerate() {
@@ -128,11 +164,11 @@ impl Reader {
         Ok(Schema::plain(Shape::Union(read)))
     }
 
-    fn object(&mut self, object: &Map<String, Value>, space: &str, path: &str) -> Result<Schema, Invalid> {
+    fn object(&mut self, object: &Members, space: &str, path: &str) -> Result<Schema, Invalid> {
         let kind = match object.get("type") {
-            Some(Value::String(kind)) => kind.as_str(),
+            Some(Json::String(kind)) => kind.as_str(),
             // {"type": {"type": "string"}} means the same as the inner object.
-            Some(inner @ (Value::Object(_) | Value::Array(_))) => {
+            Some(inner @ (Json::Object(_) | Json::Array(_))) => {
                 return self.read(inner, space, &format!("{path}/type"));
             }
             _ => return Err(Invalid::new(path, "\"type\" is missing")),
@@ -152,13 +188,7 @@ impl Reader {
         Ok(Schema { shape, properties: properties(object, OF_TYPES) })
     }
 
-    fn part(
-        &mut self,
-        object: &Map<String, Value>,
-        key: &str,
-        space: &str,
-        path: &str,
-    ) -> Result<Schema, Invalid> {
+    fn part(&mut self, object: &Members, key: &str, space: &str, path: &str) -> Result<Schema, Invalid> {
         let part = object.get(key).ok_or_else(|| Invalid::new(path, format!("{key:?} is missing")))?;
         self.read(part, space, &format!("{path}/{key}"))
     }
@@ -166,7 +196,7 @@ impl Reader {
     fn definition(
         &mut self,
         kind: &str,
-        object: &Map<String, Value>,
+        object: &Members,
         space: &str,
         path: &str,
     ) -> Result<Schema, Invalid> {
@@ -176,49 +206,45 @@ impl Reader {
             _ => space,
         };
         let name = self.full_name(name, space)?;
-        for part in name.split('.') {
+        for part in name.rsplit('.').take(if self.is_new { usize::MAX } else { 1 }) {
             check_name(part, path)?;
         }
         if Schema::of_word(&name).is_some() {
             return Err(Invalid::new(path, format!("{name:?} is a word of Avro's own")));
         }
-        if self.by_name.contains_key(&name) {
-            return Err(Invalid::new(path, format!("{name:?} is defined twice")));
-        }
-        let at = self.types.len();
-        self.types.push(None);
-        self.by_name.insert(name.clone(), at);
+        let twice = || Invalid::new(path, format!("{name:?} is defined twice, in different ways"));
+        let at = match self.by_name.get(&name).copied() {
+            None => self.reserve(name.clone()),
+            Some(at) if self.undefined.remove(&at).is_some() || self.types[at].is_some() => at,
+            Some(_) => return Err(twice()),
+        };
         let space = name.rsplit_once('.').map_or("", |(space, _)| space);
         let body = match kind {
             "enum" => enumeration(object, path)?,
             "fixed" => {
-                let size =
-                    object.get("size").and_then(Value::as_u64).and_then(|size| usize::try_from(size).ok());
+                let size = object.get("size").and_then(Json::as_integer);
                 Body::Fixed { size: size.ok_or_else(|| Invalid::new(path, "\"size\" must be a number"))? }
             }
             _ => Body::Record { fields: self.fields(object, space, path)?, is_error: kind == "error" },
         };
         let aliases = texts(object, "aliases", path)?;
-        let aliases = aliases.iter().map(|alias| self.full_name(alias, space)).collect::<Result<_, _>>()?;
+        let aliases =
+            distinct(aliases.iter().map(|alias| self.full_name(alias, space)).collect::<Result<_, _>>()?);
         let reserved: Vec<&str> =
             OF_TYPES.iter().copied().chain((kind == "enum").then_some("default")).collect();
-        self.types[at] = Some(Named {
-            aliases,
-            doc: text(object, "doc").map(str::to_owned),
-            body,
-            properties: properties(object, &reserved),
-            name,
-        });
+        let doc = text(object, "doc").map(str::to_owned);
+        let named =
+            Named { name: name.clone(), aliases, doc, body, properties: properties(object, &reserved) };
+        match &self.types[at] {
+            None => self.types[at] = Some(named),
+            Some(first) if is_alike(first, &named) => {}
+            Some(_) => return Err(twice()),
+        }
         Ok(Schema::plain(Shape::Named(at)))
     }
 
-    fn fields(
-        &mut self,
-        object: &Map<String, Value>,
-        space: &str,
-        path: &str,
-    ) -> Result<Vec<Field>, Invalid> {
-        let listed = object.get("fields").and_then(Value::as_array);
+    fn fields(&mut self, object: &Members, space: &str, path: &str) -> Result<Vec<Field>, Invalid> {
+        let listed = object.get("fields").and_then(Json::as_array);
         let listed = listed.ok_or_else(|| Invalid::new(path, "\"fields\" must be an array"))?;
         let mut fields: Vec<Field> = Vec::with_capacity(listed.len());
         let mut names = HashSet::new();
@@ -230,17 +256,19 @@ impl Reader {
             if !names.insert(name) {
                 return Err(Invalid::new(&path, format!("duplicate field {name:?} in the record")));
             }
-            let order = text(field, "order").filter(|order| *order != "ascending");
-            if order.is_some_and(|order| !["descending", "ignore"].contains(&order)) && self.is_new {
+            let order = text(field, "order").map(str::to_lowercase).filter(|order| order != "ascending");
+            if order.as_deref().is_some_and(|order| !["descending", "ignore"].contains(&order)) && self.is_new
+            {
                 return Err(Invalid::new(&path, "\"order\" is ascending, descending or ignore"));
             }
+            let schema = self.part(field, "type", space, &path)?;
             fields.push(Field {
                 name: name.to_owned(),
                 doc: text(field, "doc").map(str::to_owned),
-                schema: self.part(field, "type", space, &path)?,
-                default: field.get("default").cloned(),
-                order: order.map(str::to_owned),
-                aliases: texts(field, "aliases", &path)?,
+                default: field.get("default").map(|default| field_default(&schema, default)),
+                schema,
+                order,
+                aliases: distinct(texts(field, "aliases", &path)?),
                 properties: properties(field, OF_FIELDS),
             });
         }
@@ -248,7 +276,33 @@ impl Reader {
     }
 }
 
-fn enumeration(object: &Map<String, Value>, path: &str) -> Result<Body, Invalid> {
+/// The default of a `float` or `double` may be a number in a string.
+fn field_default(schema: &Schema, default: &Json) -> Json {
+    let text = default.as_str().filter(|_| matches!(schema.shape, Shape::Float | Shape::Double));
+    let number = text.and_then(|text| text.trim().parse().ok()).filter(|number: &f64| number.is_finite());
+    number.map_or_else(|| default.clone(), double)
+}
+
+/// Whether two definitions differ at most in documentation and aliases.
+fn is_alike(one: &Named, other: &Named) -> bool {
+    let is_same = |(one, other): (&Field, &Field)| {
+        (&one.name, &one.schema, &one.default, &one.order, &one.properties)
+            == (&other.name, &other.schema, &other.default, &other.order, &other.properties)
+    };
+    one.properties == other.properties
+        && match (&one.body, &other.body) {
+            (Body::Record { fields, .. }, Body::Record { fields: others, .. }) => {
+                fields.len() == others.len() && fields.iter().zip(others).all(is_same)
+            }
+            (one, other) => one == other,
+        }
+}
+
+fn distinct(names: Vec<String>) -> Vec<String> {
+    indexmap::IndexSet::<String>::from_iter(names).into_iter().collect()
+}
+
+fn enumeration(object: &Members, path: &str) -> Result<Body, Invalid> {
     if !object.contains_key("symbols") {
         return Err(Invalid::new(path, "\"symbols\" is missing"));
     }
@@ -281,18 +335,18 @@ fn check_name(name: &str, path: &str) -> Result<(), Invalid> {
     Err(Invalid::new(path, format!("{name:?} is not a valid name: it must match [A-Za-z_][A-Za-z0-9_]*")))
 }
 
-fn text<'a>(object: &'a Map<String, Value>, key: &str) -> Option<&'a str> {
-    object.get(key).and_then(Value::as_str)
+fn text<'a>(object: &'a Members, key: &str) -> Option<&'a str> {
+    object.get(key).and_then(Json::as_str)
 }
 
-fn texts(object: &Map<String, Value>, key: &str, path: &str) -> Result<Vec<String>, Invalid> {
+fn texts(object: &Members, key: &str, path: &str) -> Result<Vec<String>, Invalid> {
     let Some(value) = object.get(key) else { return Ok(Vec::new()) };
     let all =
         value.as_array().and_then(|all| all.iter().map(|one| one.as_str().map(str::to_owned)).collect());
     all.ok_or_else(|| Invalid::new(path, format!("{key:?} must be an array of names")))
 }
 
-fn properties(object: &Map<String, Value>, reserved: &[&str]) -> Map<String, Value> {
+fn properties(object: &Members, reserved: &[&str]) -> Members {
     let own = object.iter().filter(|(key, _)| !reserved.contains(&key.as_str()));
     own.map(|(key, value)| (key.clone(), value.clone())).collect()
 }

@@ -1,7 +1,8 @@
 //! Avro.
 
-use klamm_schemas::avro::{Document, decode::decode, encode::encode, parse::parse};
-use klamm_schemas::{Kind, Parsed, Referenced};
+use klamm_schemas::avro::decode::Options;
+use klamm_schemas::avro::{self, Document, parse::parse};
+use klamm_schemas::{Kind, Parsed, Referenced, Unreadable, Unwritable};
 use serde_json::{Value, json};
 
 use super::{assert_refused, differences, joined, nested, on_deep_stack, read};
@@ -10,6 +11,15 @@ pub(super) const ENDLESS: &str =
     r#"{"type":"record","name":"Node","fields":[{"name":"next","type":["null","Node"],"default":{}}]}"#;
 const LIST: &str =
     r#"{"type":"record","name":"Node","fields":[{"name":"next","type":["null","Node"],"default":null}]}"#;
+
+fn encode(document: &Document, value: &Value) -> Result<Vec<u8>, Unwritable> {
+    avro::encode::encode(document, &value.into(), false)
+}
+
+fn decode(document: &Document, bytes: &[u8]) -> Result<Value, Unreadable> {
+    let decoded = avro::decode::decode(document, bytes, &Options::default())?;
+    Ok(serde_json::from_slice(&decoded.json).unwrap())
+}
 
 fn record(name: &str, fields: &str) -> String {
     format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#)
@@ -74,6 +84,19 @@ fn a_chain_of_named_types_is_compared_and_resolved_up_to_the_limit() {
         read(Kind::Avro, &nested(100_000, r#"{"type":"array","items":"#, r#""int""#, "}")),
         "limit",
     );
+}
+
+#[test]
+fn types_that_are_used_before_their_definition_are_limited_by_the_depth_of_the_stored_text() {
+    let forward = |length| {
+        let link =
+            |n| record(&format!("R{n}"), &format!(r#"{{"name":"next","type":"R{}"}}"#, (n + 1) % length));
+        read(Kind::Avro, &format!("[{}]", joined(length, ",", link)))
+    };
+    let stored = on_deep_stack(|| forward(300).unwrap().canonical());
+    assert!(read(Kind::Avro, &stored).is_ok());
+    assert_refused(forward(400), "limit of 1000 levels");
+    assert_refused(forward(40_000), "limit of 1000 levels");
 }
 
 #[test]

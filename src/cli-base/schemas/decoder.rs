@@ -1,0 +1,176 @@
+//! Decodes records that name a registered schema to JSON. Each schema is fetched once per topic.
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use anyhow::{Context as _, anyhow};
+use klamm_record::RecordRef;
+use klamm_schemas::avro::decode::{Form, Options};
+use klamm_schemas::exact::Json;
+use klamm_schemas::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+use klamm_schemas::{Parsed, Unreadable, VALUE_DEPTH_MAX, avro, protobuf};
+use tokio::runtime::Handle;
+
+use super::client::Registry;
+use super::fetch::is_unknown_id;
+
+/// How records with a schema are decoded.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct DecodingArgs {
+    /// With --schemas, print the value of an Avro union as {"BRANCH":value}, for 'klamm produce --union-branches'
+    #[arg(long)]
+    union_branches: bool,
+
+    /// With --schemas, read records that older klamm releases wrote differently from Confluent's serializers: the Avro
+    /// schema "bytes" with a length, and Protobuf message indexes that count map fields
+    #[arg(long)]
+    legacy_encoding: bool,
+}
+
+/// Decodes records to JSON. Records without a schema id are left unchanged.
+pub struct Decoder {
+    registry: Registry,
+    runtime: Handle,
+    options: DecodingArgs,
+    has_conditions: bool,
+    /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
+    known: HashMap<String, HashMap<(Side, SchemaId), Option<Rc<Parsed>>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Side {
+    Key,
+    Value,
+}
+
+/// A decoded record. A part without a schema id is `None`.
+#[derive(Default)]
+pub struct Decoded {
+    pub key: Option<Vec<u8>>,
+    pub value: Option<Vec<u8>>,
+    compared: Option<Vec<u8>>,
+}
+
+/// A decoded key or value.
+struct Part {
+    json: Vec<u8>,
+    /// The text for `--where`, if that differs.
+    compared: Option<Vec<u8>>,
+}
+
+impl Decoded {
+    /// `record` with its decoded parts substituted.
+    pub fn over<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
+        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }
+    }
+
+    /// Like [`Self::over`], but with the value that `--where` sees: decimals are numbers, and unions name no branch.
+    pub fn for_conditions<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
+        let shown = self.over(record);
+        RecordRef { value: self.compared.as_deref().or(shown.value), ..shown }
+    }
+}
+
+impl Decoder {
+    /// Registry requests run on `runtime`. [`Decoded::for_conditions`] needs `has_conditions`.
+    pub fn new(registry: Registry, runtime: Handle, options: DecodingArgs, has_conditions: bool) -> Self {
+        Self { registry, runtime, options, has_conditions, known: HashMap::new() }
+    }
+
+    /// Fails if a schema cannot be fetched or the data does not match it.
+    pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
+        let key = self.part(topic, record, Side::Key).map_err(|error| format!("the key: {error:#}"))?;
+        let value = self.part(topic, record, Side::Value).map_err(|error| format!("the value: {error:#}"))?;
+        let (value, compared) = value.map(|part| (part.json, part.compared)).unzip();
+        Ok(Decoded { key: key.map(|part| part.json), value, compared: compared.flatten() })
+    }
+
+    fn part(&mut self, topic: &str, record: &RecordRef<'_>, side: Side) -> anyhow::Result<Option<Part>> {
+        let (bytes, header) = match side {
+            Side::Key => (record.key, KEY_HEADER),
+            Side::Value => (record.value, VALUE_HEADER),
+        };
+        let Some(bytes) = bytes else { return Ok(None) };
+        let header = record.headers.iter().find(|it| it.key == header.as_bytes());
+        // If a header has the schema id, it also has the message indexes, and the bytes are only the payload.
+        let named = match header.and_then(|header| prefix::split(header.value?)) {
+            Some((id, indexes)) => Some((id, Some(indexes), bytes)),
+            None => prefix::split(bytes).map(|(id, rest)| (id, None, rest)),
+        };
+        let Some((id, indexes, data)) = named else { return Ok(None) };
+        // Keys are often plain numbers or UUIDs that happen to start like a schema prefix. Those are left unchanged.
+        let may_be_plain = side == Side::Key && indexes.is_none();
+        let schema = self.schema(topic, (side, id), may_be_plain).with_context(|| format!("schema {id}"))?;
+        let Some(schema) = schema else { return Ok(None) };
+        match self.payload(&schema, indexes, data, side) {
+            Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => Ok(None),
+            part => part.map(Some),
+        }
+    }
+
+    /// `indexes` are the Protobuf message indexes of a header.
+    fn payload(
+        &self,
+        schema: &Parsed,
+        indexes: Option<&[u8]>,
+        data: &[u8],
+        side: Side,
+    ) -> anyhow::Result<Part> {
+        let json = match schema {
+            Parsed::Avro(document) => return Ok(self.avro(document, data, side)?),
+            Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
+                .map_err(|why| anyhow!("the data is not JSON: {why}"))?
+                .to_string(),
+            Parsed::Protobuf(document) => {
+                let (indexes, data) = match indexes {
+                    Some(indexes) => {
+                        (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data)
+                    }
+                    None => document
+                        .split_message(data)
+                        .context("the data has no valid Protobuf message indexes")?,
+                };
+                let message = document.message(&indexes);
+                let message =
+                    message.with_context(|| format!("the Protobuf schema has no message {indexes:?}"))?;
+                protobuf::record::decode(message, data)?.to_string()
+            }
+        };
+        Ok(Part { json: json.into_bytes(), compared: None })
+    }
+
+    fn avro(&self, document: &avro::Document, data: &[u8], side: Side) -> Result<Part, Unreadable> {
+        let decode = |form| {
+            let framed =
+                |has_bytes_length| avro::decode::decode(document, data, &Options { form, has_bytes_length });
+            // A topic may also have records of other producers.
+            if self.options.legacy_encoding { framed(true).or_else(|_| framed(false)) } else { framed(false) }
+        };
+        let shown = decode(if self.options.union_branches { Form::Branches } else { Form::Plain })?;
+        let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
+        let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
+        Ok(Part { json: shown.json, compared: compared.map(|decoded| decoded.json) })
+    }
+
+    /// `None` if the id is not registered and `may_be_unknown`.
+    fn schema(
+        &mut self,
+        topic: &str,
+        (side, id): (Side, SchemaId),
+        may_be_unknown: bool,
+    ) -> anyhow::Result<Option<Rc<Parsed>>> {
+        let known = self.known.get(topic).and_then(|known| known.get(&(side, id)));
+        if let Some(known) = known.filter(|known| known.is_some() || may_be_unknown) {
+            return Ok(known.clone());
+        }
+        let subject = format!("{topic}-{}", if side == Side::Key { "key" } else { "value" });
+        let schema = match self.runtime.block_on(self.registry.by_id(id, &subject)) {
+            Ok(response) => Some(Rc::new(self.runtime.block_on(self.registry.parsed(&response))?)),
+            Err(error) if may_be_unknown && is_unknown_id(&error) => None,
+            Err(error) => return Err(error),
+        };
+        self.known.entry(topic.to_owned()).or_default().insert((side, id), schema.clone());
+        Ok(schema)
+    }
+}

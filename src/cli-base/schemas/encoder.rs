@@ -1,0 +1,122 @@
+//! Encodes JSON with a registered schema.
+
+use anyhow::Context as _;
+use klamm_schemas::exact::Json;
+use klamm_schemas::prefix::{self, SchemaId};
+use klamm_schemas::registry::Subject;
+use klamm_schemas::{Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
+use serde_json::Value;
+
+use super::client::{Registry, percent_encode};
+use super::fetch::on_deep_stack;
+use crate::output::warn_directly;
+
+/// What an [`Encoder`] needs to know besides its subject.
+#[derive(Default)]
+pub struct EncodingOptions<'a> {
+    /// The message of a Protobuf schema.
+    pub message: Option<&'a str>,
+    /// Whether Avro unions name their branches.
+    pub union_branches: bool,
+    /// The subject by which consumers will look up the schema, if the topic is known.
+    pub topic_subject: Option<String>,
+}
+
+/// Encodes values with one schema.
+pub struct Encoder {
+    schema: Parsed,
+    /// The wire format prefix: the schema id and, for Protobuf, the message indexes.
+    prefix: Vec<u8>,
+    message: Vec<usize>,
+    union_branches: bool,
+    validator: Option<json::Validator>,
+}
+
+impl Encoder {
+    /// `subject` is `SUBJECT` for the latest version, or `SUBJECT:VERSION`.
+    pub async fn new(
+        registry: &Registry,
+        subject: &str,
+        options: EncodingOptions<'_>,
+    ) -> anyhow::Result<Self> {
+        let is_version = |text: &str| text == "latest" || text.parse::<i32>().is_ok();
+        let (subject, version) = match subject.rsplit_once(':') {
+            Some((subject, version)) if is_version(version) => (subject, version),
+            _ => (subject, "latest"),
+        };
+        let path = format!("/subjects/{}/versions/{version}", percent_encode(subject));
+        let response = registry.request("GET", &path, None).await?;
+        let schema = registry.parsed(&response).await?;
+        let id = response.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
+        let id = id.context("the registry's response has no schema id")?;
+        if let Some(topic_subject) = &options.topic_subject {
+            warn_of_context(registry, &Subject::new(subject), (id, &response), topic_subject).await;
+        }
+        let mut prefix = prefix::of_id(id);
+        let mut indexes = Vec::new();
+        if let Parsed::Protobuf(document) = &schema {
+            indexes = match options.message {
+                None => vec![0],
+                Some(name) => document
+                    .named_message(name)
+                    .with_context(|| format!("{subject} has no message {name:?}"))?,
+            };
+            prefix.extend(prefix::of_indexes(&indexes));
+        }
+        let validator = on_deep_stack(|| schema.validator())??;
+        Ok(Self { schema, prefix, message: indexes, union_branches: options.union_branches, validator })
+    }
+
+    /// Encodes the JSON value `text`.
+    pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
+        let parse = || Json::parse(text, VALUE_DEPTH_MAX).map_err(|why| format!("not JSON: {why}"));
+        let data = match &self.schema {
+            Parsed::Avro(document) => avro::encode::encode(document, &parse()?, self.union_branches)
+                .map_err(|error| error.to_string())?,
+            Parsed::Json(_) => {
+                let value = parse()?;
+                self.validate(&value).map_err(|error| error.to_string())?;
+                value.to_string().into_bytes()
+            }
+            Parsed::Protobuf(document) => {
+                let value: Value =
+                    serde_json::from_slice(text).map_err(|error| format!("not JSON: {error}"))?;
+                let message = document.message(&self.message).ok_or("the Protobuf schema has no message")?;
+                protobuf::record::encode(&message, &value).map_err(|error| error.to_string())?
+            }
+        };
+        Ok([self.prefix.as_slice(), &data].concat())
+    }
+
+    fn validate(&self, value: &Json) -> anyhow::Result<()> {
+        let value = &value.to_value();
+        match &self.validator {
+            Some(validator) if validator.needs_deep_stack(value) => {
+                Ok(on_deep_stack(|| validator.check(value))??)
+            }
+            Some(validator) => Ok(validator.check(value)?),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A record has only the id. Consumers find its context by the topic's subject, which may lead them to another schema.
+async fn warn_of_context(
+    registry: &Registry,
+    subject: &Subject,
+    (id, schema): (i32, &Value),
+    topic_subject: &str,
+) {
+    let context = subject.context().trim_matches(':');
+    if context.is_empty() {
+        return;
+    }
+    let found = registry.by_id(SchemaId::Id(id), topic_subject).await;
+    if !found.is_ok_and(|found| found["schema"] == schema["schema"]) {
+        warn_directly(format_args!(
+            "consumers that look up schema {id} by the subject {topic_subject} will not get that of {}; they must \
+             add /contexts/{context} to the registry's URL",
+            subject.full()
+        ));
+    }
+}

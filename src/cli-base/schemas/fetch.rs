@@ -1,0 +1,90 @@
+//! Fetches a schema with all its references from a registry.
+
+use std::collections::HashSet;
+
+use anyhow::{Context as _, ensure};
+use klamm_schemas::prefix::SchemaId;
+use klamm_schemas::registry::Subject;
+use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES};
+use serde_json::Value;
+
+use super::client::{Registry, RegistryError, percent_encode};
+
+/// The registry's error code for an unknown schema id.
+const NO_SCHEMA: u64 = 40403;
+
+pub(super) fn is_unknown_id(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<RegistryError>().is_some_and(|error| error.code == NO_SCHEMA)
+}
+
+impl Registry {
+    /// The registry's response for `id`, preferably from a context in which `subject` has that id.
+    pub(super) async fn by_id(&self, id: SchemaId, subject: &str) -> anyhow::Result<Value> {
+        let kind = if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" };
+        let path = format!("/schemas/{kind}/{id}?referenceFormat=qualified");
+        match self.request("GET", &format!("{path}&subject={}", percent_encode(subject)), None).await {
+            // Some registries take the subject as a filter.
+            Err(error) if is_unknown_id(&error) => self.request("GET", &path, None).await,
+            response => response,
+        }
+    }
+
+    /// Parses the schema in a response of the registry, fetching its references.
+    pub(super) async fn parsed(&self, response: &Value) -> anyhow::Result<Parsed> {
+        let text = |value: &Value| value.get("schema").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let kind = response.get("schemaType").and_then(Value::as_str).map_or(Some(Kind::Avro), Kind::of_name);
+        let kind = kind.context("unknown schema type")?;
+        // Depth-first, so that each reference is listed after those it depends on.
+        let mut found: Vec<(String, String)> = Vec::new();
+        let mut seen = HashSet::new();
+        let mut open = vec![(None, references(response), response.clone())];
+        while let Some((_, needed, schema)) = open.last_mut() {
+            match needed.pop() {
+                Some((name, subject, version)) if seen.insert(name.clone()) => {
+                    ensure!(
+                        seen.len() <= REFERENCES_MAX,
+                        "the schema has more than {REFERENCES_MAX} references"
+                    );
+                    let reference = self.referred(schema, &subject, version).await?;
+                    open.push((Some(name), references(&reference), reference));
+                }
+                Some(_) => {}
+                None => found.extend(open.pop().and_then(|(name, _, schema)| Some((name?, text(&schema))))),
+            }
+        }
+        let own = text(response);
+        let references: Vec<_> = found.iter().map(|(name, text)| Referenced { name, text }).collect();
+        Ok(on_deep_stack(|| Parsed::read(kind, &own, &references, false))??)
+    }
+
+    /// Fetches a reference of `schema`, preferring the schema's own context.
+    async fn referred(&self, schema: &Value, subject: &str, version: i64) -> anyhow::Result<Value> {
+        let path =
+            |subject: &str| format!("/subjects/{}/versions/{version}?deleted=true", percent_encode(subject));
+        let near = Subject::seen_from(
+            Subject::new(schema["subject"].as_str().unwrap_or_default()).context(),
+            subject,
+        );
+        match self.request("GET", &path(near.full()), None).await {
+            Err(_) if near.full() != subject => self.request("GET", &path(subject), None).await,
+            response => response,
+        }
+    }
+}
+
+/// Runs `work` on a thread whose stack is large enough for deeply nested schemas.
+pub(super) fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
+        builder.spawn_scoped(scope, work)?.join().ok().context("the schema cannot be processed")
+    })
+}
+
+fn references(schema: &Value) -> Vec<(String, String, i64)> {
+    let all = schema.get("references").and_then(Value::as_array).into_iter().flatten();
+    let read = |reference: &Value| {
+        let text = |key: &str| reference.get(key).and_then(Value::as_str).map(str::to_owned);
+        Some((text("name")?, text("subject")?, reference.get("version")?.as_i64()?))
+    };
+    all.filter_map(read).collect()
+}

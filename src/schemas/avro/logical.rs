@@ -1,0 +1,173 @@
+//! Logical types: which one a type has, and the text of decimals, UUIDs, dates and times.
+
+use jiff::civil::{Date, Time};
+use jiff::fmt::temporal::Pieces;
+use num_bigint::{BigInt, Sign};
+
+use crate::exact::{Decimal, Json, Members};
+
+/// The maximum length of a decimal, since conversion takes quadratic time. PostgreSQL's `numeric` fits.
+pub(super) const DECIMAL_DIGITS_MAX: usize = 150_000;
+pub(super) const DECIMAL_BYTES_MAX: usize = 64 << 10;
+
+const MILLISECOND: i128 = 1_000_000;
+const MICROSECOND: i128 = 1_000;
+const SECOND: i128 = 1_000 * MILLISECOND;
+const DAY: i128 = 86_400 * SECOND;
+
+/// The name of a type's logical type.
+pub(super) fn name(properties: &Members) -> Option<&str> {
+    properties.get("logicalType")?.as_str()
+}
+
+/// The logical type `decimal`.
+#[derive(Clone, Copy)]
+pub(super) struct DecimalType {
+    precision: usize,
+    pub(super) scale: u32,
+}
+
+impl DecimalType {
+    pub(super) fn of(properties: &Members) -> Option<Self> {
+        name(properties).filter(|name| *name == "decimal")?;
+        let scale: u32 = properties.get("scale").map_or(Some(0), Json::as_integer)?;
+        let precision = properties.get("precision").and_then(Json::as_integer).filter(|digits| *digits > 0);
+        let precision = precision.unwrap_or(usize::MAX).min(DECIMAL_DIGITS_MAX);
+        (scale as usize <= DECIMAL_DIGITS_MAX).then_some(Self { precision, scale })
+    }
+
+    /// The shortest two's complement of the unscaled value. The error says what is expected.
+    pub(super) fn bytes(self, value: &Json) -> Result<Vec<u8>, String> {
+        let Self { precision, scale } = self;
+        let number =
+            value.as_str().or(value.as_number()).and_then(Decimal::parse).ok_or("a decimal number")?;
+        if number.fraction_digits() > scale.into() {
+            return Err(format!("a decimal with at most {scale} digits after the point"));
+        }
+        let unscaled = number.unscaled(scale, precision).ok_or_else(|| {
+            format!("a decimal with at most {precision} digits, {scale} of them after the point,")
+        })?;
+        Ok(unscaled.to_signed_bytes_be())
+    }
+}
+
+/// The digits of a decimal, given the two's complement of its unscaled value.
+pub(super) fn decimal_text(bytes: &[u8], scale: u32) -> String {
+    let (unscaled, scale) = (BigInt::from_signed_bytes_be(bytes), scale as usize);
+    let mut text = unscaled.magnitude().to_string();
+    if scale > 0 {
+        text.insert_str(0, &"0".repeat((scale + 1).saturating_sub(text.len())));
+        text.insert(text.len() - scale, '.');
+    }
+    if unscaled.sign() == Sign::Minus {
+        text.insert(0, '-');
+    }
+    text
+}
+
+/// Extends a two's complement to `size` bytes.
+pub(super) fn widened(bytes: &[u8], size: usize) -> Option<Vec<u8>> {
+    let sign = if bytes.first().is_some_and(|byte| byte & 0x80 != 0) { 0xff } else { 0 };
+    let missing = size.checked_sub(bytes.len()).filter(|_| size <= DECIMAL_BYTES_MAX)?;
+    Some(std::iter::repeat_n(sign, missing).chain(bytes.iter().copied()).collect())
+}
+
+/// The bytes of a UUID in the form of RFC 4122.
+pub(super) fn uuid(text: &str) -> Option<[u8; 16]> {
+    let is_in_place = |(at, byte): (usize, u8)| match at {
+        8 | 13 | 18 | 23 => byte == b'-',
+        _ => byte.is_ascii_hexdigit(),
+    };
+    let uuid = Some(text).filter(|text| text.len() == 36 && text.bytes().enumerate().all(is_in_place))?;
+    crate::prefix::guid_of_text(uuid).map(|uuid| uuid.0)
+}
+
+/// A logical type that counts units of time. The units are in nanoseconds.
+#[derive(Clone, Copy)]
+pub(super) enum Temporal {
+    Date,
+    Time { unit: i128 },
+    Timestamp { unit: i128 },
+    LocalTimestamp { unit: i128 },
+}
+
+impl Temporal {
+    /// A logical type on the wrong underlying type does not count.
+    pub(super) fn of(properties: &Members, is_long: bool) -> Option<Self> {
+        Some(match (name(properties)?, is_long) {
+            ("date", false) => Self::Date,
+            ("time-millis", false) => Self::Time { unit: MILLISECOND },
+            ("time-micros", true) => Self::Time { unit: MICROSECOND },
+            ("timestamp-millis", true) => Self::Timestamp { unit: MILLISECOND },
+            ("timestamp-micros", true) => Self::Timestamp { unit: MICROSECOND },
+            ("timestamp-nanos", true) => Self::Timestamp { unit: 1 },
+            ("local-timestamp-millis", true) => Self::LocalTimestamp { unit: MILLISECOND },
+            ("local-timestamp-micros", true) => Self::LocalTimestamp { unit: MICROSECOND },
+            ("local-timestamp-nanos", true) => Self::LocalTimestamp { unit: 1 },
+            _ => return None,
+        })
+    }
+
+    fn unit(self) -> i128 {
+        match self {
+            Self::Date => DAY,
+            Self::Time { unit } | Self::Timestamp { unit } | Self::LocalTimestamp { unit } => unit,
+        }
+    }
+
+    /// A time of day lies within a day.
+    pub(super) fn allows(self, count: i64) -> bool {
+        !matches!(self, Self::Time { .. }) || (0..DAY / self.unit()).contains(&count.into())
+    }
+
+    /// The count for a text in ISO 8601, if no part of the text is lost.
+    pub(super) fn count(self, text: &str) -> Option<i64> {
+        // The parser would turn a leap second into the second before it.
+        if text.contains(":60") {
+            return None;
+        }
+        let of_day = |time: Time| time.duration_since(Time::midnight()).as_nanos();
+        let nanoseconds = if let Self::Time { .. } = self {
+            let is_time = text.contains(':') && text.bytes().all(|byte| b"0123456789:.,".contains(&byte));
+            of_day(text.parse().ok().filter(|_| is_time)?)
+        } else {
+            // Eight digits are a date in the basic format, but more likely a count in quotes.
+            let pieces = Pieces::parse(text).ok().filter(|_| text.contains('-') || text.contains('T'))?;
+            let day = pieces.date().duration_since(Date::constant(1970, 1, 1)).as_nanos();
+            match (self, pieces.time(), pieces.to_numeric_offset()) {
+                (Self::Date, None, None) => day,
+                (Self::Timestamp { .. }, Some(time), Some(offset)) => {
+                    day + of_day(time) - i128::from(offset.seconds()) * SECOND
+                }
+                (Self::LocalTimestamp { .. }, Some(time), None) => day + of_day(time),
+                _ => return None,
+            }
+        };
+        (nanoseconds % self.unit() == 0).then(|| (nanoseconds / self.unit()).try_into().ok())?
+    }
+
+    /// What a value must be, for messages.
+    pub(super) fn expected(self) -> String {
+        let (units, fraction) = match self.unit() {
+            MILLISECOND => ("milliseconds", ".123"),
+            MICROSECOND => ("microseconds", ".123456"),
+            _ => ("nanoseconds", ".123456789"),
+        };
+        match self {
+            Self::Date => "a number of days or a date such as \"2024-05-17\"".to_owned(),
+            Self::Time { .. } => {
+                format!("a number of {units} within a day or a time such as \"09:30:00{fraction}\"")
+            }
+            Self::Timestamp { .. } => {
+                format!(
+                    "a number of {units} or a time with an offset such as \"2024-05-17T09:30:00{fraction}Z\""
+                )
+            }
+            Self::LocalTimestamp { .. } => {
+                format!(
+                    "a number of {units} or a time without an offset such as \"2024-05-17T09:30:00{fraction}\""
+                )
+            }
+        }
+    }
+}

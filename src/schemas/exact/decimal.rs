@@ -1,0 +1,179 @@
+//! Decimal numbers of any length.
+
+use std::cmp::Ordering;
+
+use num_bigint::{BigInt, BigUint};
+
+/// Larger exponents count as this one, so that sums of exponents cannot overflow.
+const EXPONENT_MAX: i64 = 1 << 60;
+/// The number of decimal digits that always fit a `u64`.
+const WORD_DIGITS: usize = 19;
+
+/// Equal numbers have equal fields, however they were written.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
+pub struct Decimal {
+    is_negative: bool,
+    /// Without leading and trailing zeros; empty for 0.
+    digits: String,
+    /// The power of ten of the last digit.
+    exponent: i64,
+}
+
+impl Decimal {
+    /// Reads a JSON number; also one with a plus sign, leading zeros, or no digit on one side of the point.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let (number, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let ((is_negative, number), (is_small, power)) = (signed(number), signed(power));
+        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+        if ![whole, fraction, power].into_iter().all(is_digits)
+            || power.is_empty()
+            || matches!(number, "" | ".")
+        {
+            return None;
+        }
+        let power = power.parse().unwrap_or(EXPONENT_MAX).min(EXPONENT_MAX);
+        let all = [whole, fraction].concat();
+        let significant = all.trim_end_matches('0');
+        let exponent = if is_small { -power } else { power } + length(whole) - length(significant);
+        Some(match significant.trim_start_matches('0') {
+            "" => Self::default(),
+            digits => Self { is_negative, digits: digits.to_owned(), exponent },
+        })
+    }
+
+    #[must_use]
+    pub fn is_zero(&self) -> bool {
+        self.digits.is_empty()
+    }
+
+    #[must_use]
+    pub fn is_integer(&self) -> bool {
+        self.exponent >= 0
+    }
+
+    /// `None` for a number that has a fraction or does not fit.
+    #[must_use]
+    pub fn to_i128(&self) -> Option<i128> {
+        let magnitude = if self.is_zero() { 0 } else { self.digits.parse::<i128>().ok()? };
+        let magnitude = magnitude.checked_mul(10_i128.checked_pow(self.exponent.try_into().ok()?)?)?;
+        Some(if self.is_negative { -magnitude } else { magnitude })
+    }
+
+    /// The number times 10 to the power of `scale`, if that is an integer of at most `digits_max` digits.
+    #[must_use]
+    pub fn unscaled(&self, scale: u32, digits_max: usize) -> Option<BigInt> {
+        if self.is_zero() {
+            return Some(BigInt::ZERO);
+        }
+        let zeros = u32::try_from(self.exponent + i64::from(scale)).ok()?;
+        if self.digits.len() + zeros as usize > digits_max {
+            return None;
+        }
+        let magnitude = self.digits.parse::<BigInt>().ok()? * BigInt::from(10).pow(zeros);
+        Some(if self.is_negative { -magnitude } else { magnitude })
+    }
+
+    /// The number of digits after the point, without trailing zeros.
+    #[must_use]
+    pub fn fraction_digits(&self) -> u64 {
+        self.exponent.min(0).unsigned_abs()
+    }
+
+    /// The time is proportional to the product of both lengths, whatever the exponents.
+    #[must_use]
+    pub fn is_multiple_of(&self, other: &Self) -> bool {
+        let (Ok(divisor), Ok(zeros)) =
+            (other.digits.parse::<BigUint>(), u64::try_from(self.exponent - other.exponent))
+        else {
+            return self.is_zero();
+        };
+        let remainder = self.digits.as_bytes().chunks(WORD_DIGITS).fold(BigUint::ZERO, |remainder, word| {
+            let (value, unit) = word.iter().fold((0_u64, 1_u64), |(value, unit), digit| {
+                (value * 10 + u64::from(digit - b'0'), unit * 10)
+            });
+            (remainder * unit + value) % &divisor
+        });
+        remainder * BigUint::from(10_u8).modpow(&zeros.into(), &divisor) % &divisor == BigUint::ZERO
+    }
+}
+
+fn signed(text: &str) -> (bool, &str) {
+    (text.starts_with('-'), text.strip_prefix(['-', '+']).unwrap_or(text))
+}
+
+fn length(text: &str) -> i64 {
+    i64::try_from(text.len()).unwrap_or(EXPONENT_MAX)
+}
+
+impl Ord for Decimal {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let [one, two] =
+            [self, other].map(|it| (!it.is_zero(), it.exponent + length(&it.digits), &it.digits));
+        other.is_negative.cmp(&self.is_negative).then(if self.is_negative {
+            two.cmp(&one)
+        } else {
+            one.cmp(&two)
+        })
+    }
+}
+
+impl PartialOrd for Decimal {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn decimal(text: &str) -> Decimal {
+        Decimal::parse(text).unwrap()
+    }
+
+    #[test]
+    fn numbers_are_ordered_by_all_their_digits() {
+        let ascending = [
+            "-1e400",
+            "-10",
+            "-9.5",
+            "-1e-400",
+            "0",
+            "0.01",
+            "1234567890123.4567",
+            "1234567890123.4568",
+            "1e400",
+        ];
+        assert!(ascending.map(decimal).is_sorted_by(|one, other| one < other));
+        for (one, other) in
+            [("-0.0", "0e9"), ("1.50", "15e-1"), ("+.5", "0.5"), ("007.", "7"), ("1200", "1.2E+3")]
+        {
+            assert_eq!(decimal(one), decimal(other));
+        }
+    }
+
+    #[test]
+    fn text_that_is_no_number_is_refused() {
+        for text in ["", "-", ".", "-.", "--1", "1e", "e1", "1.2.3", " 1", "1_0", "NaN", "1e+-1"] {
+            assert_eq!(Decimal::parse(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn multiples_are_exact() {
+        for (number, divisor, expected) in [
+            ("123456789012345678.90", "0.01", true),
+            ("123456789012345678.901", "0.01", false),
+            ("0.3", "0.1", true),
+            ("1e999999999999", "2.5", true),
+            ("1e999999999999", "3", false),
+            ("-370370367037037036703703703670", "123456789012345678901234567890", true),
+            ("0", "7", true),
+            ("5", "0", false),
+        ] {
+            assert_eq!(decimal(number).is_multiple_of(&decimal(divisor)), expected, "{number} by {divisor}");
+        }
+    }
+}

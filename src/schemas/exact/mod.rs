@@ -1,0 +1,229 @@
+//! JSON whose numbers keep every digit. `serde_json` rounds them to doubles, unless a feature is enabled that changes
+//! its behavior for the whole program.
+
+mod decimal;
+mod parse;
+
+use std::fmt;
+
+pub use decimal::Decimal;
+use indexmap::IndexMap;
+use serde_json::Value;
+
+/// The members of an object, in their order.
+pub type Members = IndexMap<String, Json>;
+
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Json {
+    #[default]
+    Null,
+    Bool(bool),
+    /// The number as it is written.
+    Number(String),
+    String(String),
+    Array(Vec<Json>),
+    Object(Members),
+}
+
+impl Json {
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Self> {
+        self.as_object()?.get(name)
+    }
+
+    #[must_use]
+    pub fn as_str(&self) -> Option<&str> {
+        if let Self::String(text) = self { Some(text) } else { None }
+    }
+
+    /// The text of a number.
+    #[must_use]
+    pub fn as_number(&self) -> Option<&str> {
+        if let Self::Number(text) = self { Some(text) } else { None }
+    }
+
+    #[must_use]
+    pub fn as_decimal(&self) -> Option<Decimal> {
+        Decimal::parse(self.as_number()?)
+    }
+
+    /// A number without a fraction or exponent that fits `T`.
+    #[must_use]
+    pub fn as_integer<T: TryFrom<i128>>(&self) -> Option<T> {
+        self.as_number()?.parse::<i128>().ok()?.try_into().ok()
+    }
+
+    #[must_use]
+    pub fn as_array(&self) -> Option<&[Self]> {
+        if let Self::Array(items) = self { Some(items) } else { None }
+    }
+
+    #[must_use]
+    pub fn as_object(&self) -> Option<&Members> {
+        if let Self::Object(members) = self { Some(members) } else { None }
+    }
+
+    /// The value with each number rounded to the nearest that `serde_json` has.
+    #[must_use]
+    pub fn to_value(&self) -> Value {
+        match self {
+            Self::Null => Value::Null,
+            Self::Bool(value) => Value::Bool(*value),
+            Self::Number(text) => rounded(text),
+            Self::String(text) => Value::String(text.clone()),
+            Self::Array(items) => items.iter().map(Self::to_value).collect(),
+            Self::Object(members) => members.iter().map(|(name, part)| (name, part.to_value())).collect(),
+        }
+    }
+
+    /// Calls `visit` for the value and then for everything in it.
+    pub(crate) fn walk(&mut self, visit: &mut impl FnMut(&mut Self)) {
+        visit(self);
+        match self {
+            Self::Array(items) => items.iter_mut().for_each(|item| item.walk(visit)),
+            Self::Object(members) => members.values_mut().for_each(|part| part.walk(visit)),
+            _ => {}
+        }
+    }
+
+    /// The value with the members of all objects sorted.
+    pub(crate) fn sorted(&self) -> Self {
+        let mut sorted = self.clone();
+        sorted.walk(&mut |part| {
+            if let Self::Object(members) = part {
+                members.sort_keys();
+            }
+        });
+        sorted
+    }
+
+    /// How many values this one consists of; a long string or number counts as several.
+    pub(crate) fn size(&self) -> usize {
+        1 + match self {
+            Self::String(text) | Self::Number(text) => text.len() / 16,
+            Self::Array(items) => items.iter().map(Self::size).sum(),
+            Self::Object(members) => members.values().map(Self::size).sum(),
+            Self::Null | Self::Bool(_) => 0,
+        }
+    }
+
+    /// The number of arrays and objects around the innermost value.
+    pub(crate) fn depth(&self) -> usize {
+        match self {
+            Self::Array(items) => 1 + items.iter().map(Self::depth).max().unwrap_or(0),
+            Self::Object(members) => 1 + members.values().map(Self::depth).max().unwrap_or(0),
+            _ => 0,
+        }
+    }
+
+    /// The beginning of the value, for a message. Only that much is written, because a failing union branch may be
+    /// tried often.
+    pub(crate) fn shortened(&self) -> String {
+        const SHOWN: usize = 60;
+        struct Beginning(String);
+        impl fmt::Write for Beginning {
+            fn write_str(&mut self, text: &str) -> fmt::Result {
+                self.0.extend(text.chars().take(SHOWN + 1));
+                if self.0.chars().count() > SHOWN { Err(fmt::Error) } else { Ok(()) }
+            }
+        }
+        let mut beginning = Beginning(String::new());
+        let _ = self.write(&mut beginning, false);
+        crate::beginning(&beginning.0, SHOWN)
+    }
+
+    /// The text of a schema as registries store it, which has upper-case escapes.
+    #[must_use]
+    pub fn schema_text(&self) -> String {
+        let mut text = String::new();
+        let _ = self.write(&mut text, true);
+        text
+    }
+
+    fn write(&self, out: &mut impl fmt::Write, is_upper: bool) -> fmt::Result {
+        match self {
+            Self::Null => out.write_str("null"),
+            Self::Bool(value) => write!(out, "{value}"),
+            Self::Number(text) => out.write_str(text),
+            Self::String(text) => write_string(text, out, is_upper),
+            Self::Array(items) => {
+                out.write_char('[')?;
+                for (index, item) in items.iter().enumerate() {
+                    out.write_str(if index > 0 { "," } else { "" })?;
+                    item.write(out, is_upper)?;
+                }
+                out.write_char(']')
+            }
+            Self::Object(members) => {
+                out.write_char('{')?;
+                for (index, (name, part)) in members.iter().enumerate() {
+                    out.write_str(if index > 0 { "," } else { "" })?;
+                    write_string(name, out, is_upper)?;
+                    out.write_char(':')?;
+                    part.write(out, is_upper)?;
+                }
+                out.write_char('}')
+            }
+        }
+    }
+}
+
+/// The value without white space.
+impl fmt::Display for Json {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, false)
+    }
+}
+
+fn write_string(text: &str, out: &mut impl fmt::Write, is_upper: bool) -> fmt::Result {
+    out.write_char('"')?;
+    let mut from = 0;
+    for (at, byte) in text.bytes().enumerate().filter(|(_, byte)| matches!(byte, ..0x20 | b'"' | b'\\')) {
+        out.write_str(&text[from..at])?;
+        from = at + 1;
+        match byte {
+            b'"' | b'\\' => write!(out, "\\{}", char::from(byte)),
+            0x08 => out.write_str("\\b"),
+            0x0c => out.write_str("\\f"),
+            b'\n' => out.write_str("\\n"),
+            b'\r' => out.write_str("\\r"),
+            b'\t' => out.write_str("\\t"),
+            _ if is_upper => write!(out, "\\u{byte:04X}"),
+            _ => write!(out, "\\u{byte:04x}"),
+        }?;
+    }
+    out.write_str(&text[from..])?;
+    out.write_char('"')
+}
+
+fn rounded(number: &str) -> Value {
+    let largest = if number.starts_with('-') { f64::MIN } else { f64::MAX };
+    number.parse().map_or_else(|_| largest.into(), Value::Number)
+}
+
+impl From<&Value> for Json {
+    fn from(value: &Value) -> Self {
+        match value {
+            Value::Null => Self::Null,
+            Value::Bool(value) => Self::Bool(*value),
+            Value::Number(number) => Self::Number(number.to_string()),
+            Value::String(text) => Self::String(text.clone()),
+            Value::Array(items) => items.iter().map(Self::from).collect(),
+            Value::Object(members) => {
+                Self::Object(members.iter().map(|(name, part)| (name.clone(), part.into())).collect())
+            }
+        }
+    }
+}
+
+impl From<&str> for Json {
+    fn from(text: &str) -> Self {
+        Self::String(text.to_owned())
+    }
+}
+
+impl FromIterator<Self> for Json {
+    fn from_iter<I: IntoIterator<Item = Self>>(items: I) -> Self {
+        Self::Array(items.into_iter().collect())
+    }
+}

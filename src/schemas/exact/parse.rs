@@ -1,0 +1,212 @@
+//! Parses JSON (RFC 8259). Of members with the same name, the last counts.
+
+use super::{Json, Members};
+
+impl Json {
+    /// `depth_max` is the maximum nesting of arrays and objects. An error has the line and column.
+    pub fn parse(text: &[u8], depth_max: usize) -> Result<Self, String> {
+        let text = std::str::from_utf8(text)
+            .map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))?;
+        Parser { text, at: 0, depth_max, has_comments: false }.whole()
+    }
+
+    /// Like [`Self::parse`], but skips `//` and `/* */` comments.
+    pub(crate) fn parse_with_comments(text: &str, depth_max: usize) -> Result<Self, String> {
+        Parser { text, at: 0, depth_max, has_comments: true }.whole()
+    }
+}
+
+struct Parser<'a> {
+    text: &'a str,
+    at: usize,
+    depth_max: usize,
+    has_comments: bool,
+}
+
+impl<'a> Parser<'a> {
+    fn whole(mut self) -> Result<Json, String> {
+        let value = self.value(0)?;
+        match self.next() {
+            None => Ok(value),
+            Some(_) => Err(self.error("trailing characters")),
+        }
+    }
+
+    fn error(&self, what: &str) -> String {
+        let before = &self.text[..self.at];
+        let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+        format!("{what} at line {} column {column}", before.matches('\n').count() + 1)
+    }
+
+    fn expected(&self, what: &str) -> String {
+        match self.rest() {
+            "" => self.error(&format!("the text ends where {what} is expected,")),
+            _ => self.error(&format!("{what} is expected")),
+        }
+    }
+
+    fn rest(&self) -> &'a str {
+        &self.text[self.at..]
+    }
+
+    fn take(&mut self, word: &str) -> bool {
+        let is_there = self.rest().starts_with(word);
+        self.at += if is_there { word.len() } else { 0 };
+        is_there
+    }
+
+    /// Skips white space and comments, and returns the byte after them.
+    fn next(&mut self) -> Option<u8> {
+        loop {
+            let byte = *self.text.as_bytes().get(self.at)?;
+            self.at += match byte {
+                b' ' | b'\t' | b'\n' | b'\r' => 1,
+                b'/' if self.has_comments => match self.comment_length() {
+                    Some(length) => length,
+                    None => return Some(byte),
+                },
+                _ => return Some(byte),
+            };
+        }
+    }
+
+    fn comment_length(&self) -> Option<usize> {
+        let rest = self.rest();
+        if rest.starts_with("//") {
+            return Some(rest.find(['\n', '\r']).unwrap_or(rest.len()));
+        }
+        rest.strip_prefix("/*")?.find("*/").map(|length| length + "/**/".len())
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Json, String> {
+        match self.next() {
+            Some(b'[' | b'{') if depth >= self.depth_max => {
+                Err(self
+                    .error(&format!("values are nested deeper than the limit of {} levels", self.depth_max)))
+            }
+            Some(b'[') => self.array(depth + 1),
+            Some(b'{') => self.object(depth + 1),
+            Some(b'"') => self.string().map(Json::String),
+            Some(b'-' | b'0'..=b'9') => self.number(),
+            _ if self.take("null") => Ok(Json::Null),
+            _ if self.take("true") => Ok(Json::Bool(true)),
+            _ if self.take("false") => Ok(Json::Bool(false)),
+            _ => Err(self.expected("a value")),
+        }
+    }
+
+    /// Moves past the opening bracket or comma before a part, or past the bracket `end`.
+    fn has_more(&mut self, is_first: bool, end: &str) -> Result<bool, String> {
+        self.at += usize::from(is_first);
+        self.next();
+        if self.take(end) {
+            Ok(false)
+        } else if is_first || self.take(",") {
+            Ok(true)
+        } else {
+            Err(self.expected(&format!("',' or '{end}'")))
+        }
+    }
+
+    fn array(&mut self, depth: usize) -> Result<Json, String> {
+        let mut items = Vec::new();
+        while self.has_more(items.is_empty(), "]")? {
+            items.push(self.value(depth)?);
+        }
+        Ok(Json::Array(items))
+    }
+
+    fn object(&mut self, depth: usize) -> Result<Json, String> {
+        let mut members = Members::new();
+        while self.has_more(members.is_empty(), "}")? {
+            if self.next() != Some(b'"') {
+                return Err(self.expected("a name in double quotes"));
+            }
+            let name = self.string()?;
+            self.next();
+            if !self.take(":") {
+                return Err(self.expected("':'"));
+            }
+            members.insert(name, self.value(depth)?);
+        }
+        Ok(Json::Object(members))
+    }
+
+    fn string(&mut self) -> Result<String, String> {
+        let (rest, mut end, mut is_plain) = (self.rest(), 1, true);
+        loop {
+            match rest.as_bytes().get(end) {
+                Some(b'"') => break,
+                Some(b'\\') => (end, is_plain) = (end + 2, false),
+                Some(..0x20) => return Err(self.error("a string with an unescaped control character")),
+                Some(_) => end += 1,
+                None => return Err(self.error("a string without an end")),
+            }
+        }
+        let text = match is_plain {
+            true => rest[1..end].to_owned(),
+            false => serde_json::from_str(&rest[..=end])
+                .map_err(|_| self.error("a string with an invalid escape"))?,
+        };
+        self.at += end + 1;
+        Ok(text)
+    }
+
+    fn number(&mut self) -> Result<Json, String> {
+        let start = self.at;
+        self.take("-");
+        if !self.take("0") {
+            self.digits()?;
+        }
+        if self.take(".") {
+            self.digits()?;
+        }
+        if self.take("e") || self.take("E") {
+            let _ = self.take("+") || self.take("-");
+            self.digits()?;
+        }
+        Ok(Json::Number(self.text[start..self.at].to_owned()))
+    }
+
+    fn digits(&mut self) -> Result<(), String> {
+        let count = self.rest().bytes().take_while(u8::is_ascii_digit).count();
+        self.at += count;
+        if count == 0 { Err(self.expected("a digit")) } else { Ok(()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn numbers_keep_their_digits() {
+        let text = r#"{"a":[123456789012345678.90,1e400,-0,0.00000001],"b":"\u001f\n\"é"}"#;
+        assert_eq!(Json::parse(text.as_bytes(), 2).unwrap().to_string(), text);
+        assert!(
+            Json::parse(text.as_bytes(), 1).unwrap_err().contains("limit of 1 levels at line 1 column 6")
+        );
+    }
+
+    #[test]
+    fn every_text_with_one_change_is_read_as_serde_json_reads_it() {
+        let text = r#" {"a" : [1, -0.5e+3, true, null, {}, []], "é\u00e9\ud83d\ude00\\":"x", "a":false} "#;
+        for (at, old) in text.char_indices() {
+            for new in ["", ",", "0", "\"", "\\", "]", "}", ".", "-", " ", "\n", "/", "é"] {
+                let changed = [&text[..at], new, &text[at + old.len_utf8()..]].concat();
+                let own = Json::parse(changed.as_bytes(), 10).ok().map(|json| json.to_value());
+                assert_eq!(own, serde_json::from_str::<Value>(&changed).ok(), "{changed}");
+            }
+        }
+    }
+
+    #[test]
+    fn comments_are_skipped_only_on_request() {
+        let text = "/* a */ [1, // b\n \"/* c */\" /***/] // d";
+        assert_eq!(Json::parse_with_comments(text, 1).unwrap().to_string(), r#"[1,"/* c */"]"#);
+        assert!(Json::parse(text.as_bytes(), 1).is_err());
+        assert!(Json::parse_with_comments("1 /*/", 1).is_err());
+    }
+}
