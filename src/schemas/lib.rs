@@ -19,7 +19,6 @@ pub mod registry;
 mod verdicts;
 
 pub use parsed::{Parsed, Referenced};
-use serde_json::{Map, Value};
 use thiserror::Error;
 
 /// The stack that the deepest schemas within the limits need, even in an unoptimized build.
@@ -102,35 +101,6 @@ pub struct Unwritable {
 impl Unwritable {
     pub(crate) fn new(place: String, why: String) -> Self {
         Self { place, why }
-    }
-}
-
-/// Ignores a byte order mark.
-pub(crate) fn parse_json(text: &str) -> Result<Value, Invalid> {
-    serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| Invalid::new("", format!("the schema is not valid JSON: {error}")))
-}
-
-/// The value with the keys of all objects sorted.
-pub(crate) fn sorted(value: &Value) -> Value {
-    match value {
-        Value::Object(object) => {
-            let mut all: Vec<_> = object.iter().collect();
-            all.sort_by_key(|(key, _)| key.as_str());
-            all.into_iter().map(|(key, value)| (key.clone(), sorted(value))).collect::<Map<_, _>>().into()
-        }
-        Value::Array(all) => all.iter().map(sorted).collect(),
-        other => other.clone(),
-    }
-}
-
-/// How many values `value` consists of; a long string counts as several.
-pub(crate) fn size(value: &Value) -> usize {
-    1 + match value {
-        Value::String(text) => text.len() / 16,
-        Value::Array(all) => all.iter().map(size).sum(),
-        Value::Object(all) => all.values().map(size).sum(),
-        _ => 0,
     }
 }
 

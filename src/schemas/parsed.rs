@@ -73,9 +73,12 @@ impl Parsed {
             (Self::Avro(reader), Self::Avro(writer)) => {
                 avro::compatibility::differences(reader, writer, sides)
             }
-            (Self::Json(reader), Self::Json(writer)) => {
-                json::compatibility::differences(reader, writer, sides)
-            }
+            (Self::Json(reader), Self::Json(writer)) => json::compatibility::differences_under(
+                json::compatibility::Policy::Strict,
+                reader,
+                writer,
+                sides,
+            ),
             (Self::Protobuf(reader), Self::Protobuf(writer)) => {
                 protobuf::compatibility::differences(reader, writer, sides)
             }
@@ -90,12 +93,7 @@ impl Parsed {
     pub(crate) fn field_names(&self) -> Vec<String> {
         match self {
             Self::Avro(document) => document.field_names(),
-            Self::Json(document) => document.root["properties"]
-                .as_object()
-                .into_iter()
-                .flatten()
-                .map(|(name, _)| name.clone())
-                .collect(),
+            Self::Json(document) => document.field_names(),
             Self::Protobuf(document) => document.field_names(),
         }
     }

@@ -89,7 +89,6 @@ impl Encoder {
     }
 
     fn validate(&self, value: &Json) -> anyhow::Result<()> {
-        let value = &value.to_value();
         match &self.validator {
             Some(validator) if validator.needs_deep_stack(value) => {
                 Ok(on_deep_stack(|| validator.check(value))??)

@@ -12,6 +12,7 @@ use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 
 use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
@@ -187,12 +188,12 @@ impl Worker {
             let text = spare.lock().pop().unwrap_or_default();
             Chunk { text, printed: 0, not_json: 0, next_offset }
         };
-        let mut chunk = empty(Some(job.from));
+        let (mut chunk, undecoded) = (empty(Some(job.from)), Decoded::default());
         let read = job.read(reading, |batch, record| {
             if record.body_size > RECORD_BYTES_MAX {
                 return Err(Stopped);
             }
-            if selection.has(&job.topic, record).map_err(|_| Stopped)? {
+            if selection.has(&job.topic, &undecoded, record).map_err(|_| Stopped)? {
                 let start = chunk.text.len();
                 if let Some(delimiter) = delimiter {
                     chunk.text.extend_from_slice(record.value.unwrap_or_default());

@@ -127,7 +127,12 @@ impl Selection {
         self.filters.is_empty() && self.conditions.is_empty()
     }
 
-    pub(super) fn has(&mut self, topic: &str, decoded: &Decoded, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+    pub(super) fn has(
+        &mut self,
+        topic: &str,
+        decoded: &Decoded,
+        record: &RecordRef<'_>,
+    ) -> Result<bool, QueryError> {
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
             && self.conditions.holds(topic, &decoded.for_conditions(record))?)
     }

@@ -4,7 +4,7 @@ use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
 use num_bigint::{BigInt, Sign};
 
-use crate::exact::{Decimal, Json, Members};
+use crate::exact::{Decimal, Json, Members, with_point};
 
 /// The maximum length of a decimal, since conversion takes quadratic time. PostgreSQL's `numeric` fits.
 pub(super) const DECIMAL_DIGITS_MAX: usize = 150_000;
@@ -53,12 +53,8 @@ impl DecimalType {
 
 /// The digits of a decimal, given the two's complement of its unscaled value.
 pub(super) fn decimal_text(bytes: &[u8], scale: u32) -> String {
-    let (unscaled, scale) = (BigInt::from_signed_bytes_be(bytes), scale as usize);
-    let mut text = unscaled.magnitude().to_string();
-    if scale > 0 {
-        text.insert_str(0, &"0".repeat((scale + 1).saturating_sub(text.len())));
-        text.insert(text.len() - scale, '.');
-    }
+    let unscaled = BigInt::from_signed_bytes_be(bytes);
+    let mut text = with_point(unscaled.magnitude().to_string(), scale as usize);
     if unscaled.sign() == Sign::Minus {
         text.insert(0, '-');
     }

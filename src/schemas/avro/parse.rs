@@ -139,7 +139,7 @@ impl Reader {
         let known = defined(&name).or_else(|| defined(word)).or_else(|| self.by_name.get(&name)).copied();
         let at = known.unwrap_or_else(|| {
             let at = self.reserve(name);
-            let what = format!("type {word:?} is not defined; it may be missing in the references");
+            let what = format!("Undefined schema: {word}; the type may be missing in the references");
             self.undefined.insert(at, Invalid::new(path, what));
             self.is_reordered = true;
             at

@@ -75,6 +75,12 @@ impl Decimal {
         Some(if self.is_negative { -magnitude } else { magnitude })
     }
 
+    /// The number of significant digits.
+    #[must_use]
+    pub fn digits(&self) -> usize {
+        self.digits.len()
+    }
+
     /// The number of digits after the point, without trailing zeros.
     #[must_use]
     pub fn fraction_digits(&self) -> u64 {
@@ -105,6 +111,14 @@ fn signed(text: &str) -> (bool, &str) {
 
 fn length(text: &str) -> i64 {
     i64::try_from(text.len()).unwrap_or(EXPONENT_MAX)
+}
+
+/// A JSON number in exponent notation, the same for equal numbers.
+impl std::fmt::Display for Decimal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let sign = if self.is_negative { "-" } else { "" };
+        write!(f, "{sign}{:0>1}e{}", self.digits, self.exponent)
+    }
 }
 
 impl Ord for Decimal {

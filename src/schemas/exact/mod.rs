@@ -8,7 +8,7 @@ use std::fmt;
 
 pub use decimal::Decimal;
 use indexmap::IndexMap;
-use serde_json::Value;
+use serde_json::{Number, Value};
 
 /// The members of an object, in their order.
 pub type Members = IndexMap<String, Json>;
@@ -69,7 +69,7 @@ impl Json {
         match self {
             Self::Null => Value::Null,
             Self::Bool(value) => Value::Bool(*value),
-            Self::Number(text) => rounded(text),
+            Self::Number(text) => Value::Number(rounded(text)),
             Self::String(text) => Value::String(text.clone()),
             Self::Array(items) => items.iter().map(Self::to_value).collect(),
             Self::Object(members) => members.iter().map(|(name, part)| (name, part.to_value())).collect(),
@@ -196,9 +196,19 @@ fn write_string(text: &str, out: &mut impl fmt::Write, is_upper: bool) -> fmt::R
     out.write_char('"')
 }
 
-fn rounded(number: &str) -> Value {
-    let largest = if number.starts_with('-') { f64::MIN } else { f64::MAX };
-    number.parse().map_or_else(|_| largest.into(), Value::Number)
+/// The number of `serde_json` that is nearest to a JSON number.
+pub(crate) fn rounded(number: &str) -> Number {
+    let largest = || Number::from_f64(if number.starts_with('-') { f64::MIN } else { f64::MAX });
+    number.parse().ok().or_else(largest).unwrap_or_else(|| 0.into())
+}
+
+/// Puts a decimal point before the last `scale` of `digits`, adding leading zeros as needed.
+pub(crate) fn with_point(mut digits: String, scale: usize) -> String {
+    if scale > 0 {
+        digits.insert_str(0, &"0".repeat((scale + 1).saturating_sub(digits.len())));
+        digits.insert(digits.len() - scale, '.');
+    }
+    digits
 }
 
 impl From<&Value> for Json {

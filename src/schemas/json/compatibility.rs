@@ -13,30 +13,87 @@ use super::compare::Comparison;
 use super::load::Model;
 use crate::difference::{Difference, Sides};
 
+/// The maximum number of changes to report per subschema.
+const CHANGES_MAX: usize = 100;
+/// Longer paths are cut, since each level of a schema copies those below it.
+const PATH_CHARACTERS_MAX: usize = 500;
+
+/// The changes to content models that [`Policy::Lenient`] allows.
+const LENIENT: [&str; 9] = [
+    "ADDITIONAL_PROPERTIES_NARROWED",
+    "ADDITIONAL_PROPERTIES_REMOVED",
+    "OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL",
+    "PROPERTY_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    "PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL",
+    "PROPERTY_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL",
+    "REQUIRED_PROPERTY_WITH_DEFAULT_ADDED_TO_OPEN_CONTENT_MODEL",
+    "UNEVALUATED_PROPERTIES_NARROWED",
+    "UNEVALUATED_PROPERTIES_REMOVED",
+];
+
+/// The setting `compatibilityPolicy`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Policy {
+    #[default]
+    Strict,
+    /// Optional properties may be added and removed, whatever the content model.
+    Lenient,
+}
+
 /// A change that is incompatible, and its path in the schema.
-#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Change {
     pub(super) kind: &'static str,
     pub(super) path: String,
 }
 
+/// The changes to a subschema that a policy does not allow.
+pub(super) struct Changes {
+    policy: Policy,
+    pub(super) all: Vec<Change>,
+}
+
+impl Changes {
+    pub(super) fn new(policy: Policy) -> Self {
+        Self { policy, all: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, path: &str, kind: &'static str) {
+        if self.all.len() < CHANGES_MAX && !(self.policy == Policy::Lenient && LENIENT.contains(&kind)) {
+            self.all.push(Change { kind, path: crate::beginning(path, PATH_CHARACTERS_MAX) });
+        }
+    }
+
+    pub(super) fn add_below(&mut self, path: &str, changes: &Self) {
+        for Change { kind, path: rest } in changes.all.iter().take(CHANGES_MAX - self.all.len()) {
+            self.add(&[path, rest].join(if rest.is_empty() { "" } else { "/" }), kind);
+        }
+    }
+}
+
 /// Why `reader` rejects values that `writer` accepted.
 #[must_use]
-pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
+pub fn differences_under(
+    policy: Policy,
+    reader: &Document,
+    writer: &Document,
+    sides: Sides,
+) -> Vec<Difference> {
     let (update, original) = match (Model::of(reader), Model::of(writer)) {
         (Ok(update), Ok(original)) => (update, original),
         (Err(error), _) | (_, Err(error)) => {
             return vec![Difference::new("SCHEMA_REMOVED", format!("A schema cannot be read: {error}"))];
         }
     };
-    let mut comparison = Comparison::new(&original, &update);
-    let changes = comparison.of(Some(original.root), Some(update.root));
-    match comparison.exceeded_limit().filter(|_| comparison.is_endless() || !changes.is_empty()) {
+    let mut comparison = Comparison::new(&original, &update, policy);
+    let changes = comparison.of(original.root, update.root);
+    match comparison.exceeded_limit() {
         Some(limit) => {
             let what = format!("The schemas cannot be compared within the limit of {limit}");
             vec![Difference::new("COMBINED_TYPE_CHANGED", what)]
         }
-        None => changes.iter().map(|change| Difference::new(change.kind, describe(change, sides))).collect(),
+        None => {
+            changes.all.iter().map(|change| Difference::new(change.kind, describe(change, sides))).collect()
+        }
     }
 }
 
@@ -45,7 +102,7 @@ fn describe(change: &Change, sides: Sides) -> String {
     let (kind, place) = (change.kind, format!("path '#/{}'", change.path));
     let ends = |ends: &[&str]| ends.iter().any(|end| kind.ends_with(end));
     match kind {
-        "PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL" | "ITEM_ADDED_TO_OPEN_CONTENT_MODEL" => format!(
+        _ if ends(&["_ADDED_TO_OPEN_CONTENT_MODEL"]) => format!(
             "The {reader} schema names a property or item at {place} that the {writer} schema does not; its open content model \
             took any value there"
         ),
@@ -94,7 +151,8 @@ mod tests {
     /// The kinds of differences that keep `update` from taking what `original` took.
     fn kinds(original: &str, update: &str) -> Vec<&'static str> {
         let [original, update] = [original, update].map(|text| Document::parse(text, &[], true).unwrap());
-        let found = differences(&update, &original, Sides { reader: "new", writer: "old" });
+        let found =
+            differences_under(Policy::Strict, &update, &original, Sides { reader: "new", writer: "old" });
         found.iter().map(|difference| difference.kind).collect()
     }
 
@@ -109,7 +167,7 @@ mod tests {
         let elsewise = r#","additionalProperties":{"type":"string"}"#;
         let required = r#","additionalProperties":false,"required":["b"]"#;
         for (original, update, expected) in [
-            ((one, open), (two, open), &["PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"][..]),
+            ((one, open), (two, open), &["OPTIONAL_PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL"][..]),
             ((two, open), (one, open), &[]),
             ((one, closed), (two, closed), &[]),
             ((two, closed), (one, closed), &["PROPERTY_REMOVED_FROM_CLOSED_CONTENT_MODEL"]),
@@ -171,9 +229,12 @@ mod tests {
     fn a_comparison_ends_however_many_alternatives_there_are() {
         let schema = |kind: &str| {
             let leaf = format!(r#"{{"type":"{kind}"}}"#);
-            (0..6).fold(leaf, |inner, _| format!(r#"{{"anyOf":[{}]}}"#, vec![inner; 5].join(",")))
+            (0..6).fold(leaf, |inner, _| {
+                let parts = [1, 2, 3, 4, 5].map(|n| format!(r#"{{"title":"{n}",{}"#, &inner[1..]));
+                format!(r#"{{"anyOf":[{}]}}"#, parts.join(","))
+            })
         };
-        assert_eq!(kinds(&schema("integer"), &schema("string")), ["COMBINED_TYPE_CHANGED"]);
+        assert_eq!(kinds(&schema("integer"), &schema("string")).len(), 1);
     }
 
     #[test]

@@ -1,28 +1,32 @@
 //! The model by which JSON Schemas are compared: the kinds of values that a schema accepts, with all references
 //! resolved.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
-use serde_json::{Map, Value};
+use jsonschema::Draft;
 
-use super::Document;
+use super::instance::comparable;
+use super::references::{Resolver, SchemaLocation};
+use super::{Document, check, draft_of, escaped, is_modern, members};
 use crate::Invalid;
-use crate::budget::Budget;
+use crate::exact::{Decimal, Json, Members};
 
 /// The maximum number of subschemas, including those of references.
-const NODES_MAX: usize = 200_000;
+const NODES_MAX: usize = 1_000_000;
 
 /// The maximum nesting of subschemas, following references.
-const DEPTH_MAX: usize = 1_000;
-
-/// The limit on the total size of all subschema paths and reference URIs.
-const PATH_BYTES_MAX: usize = 128 << 20;
+const DEPTH_MAX: usize = 5_000;
 
 /// All subschemas of a schema; they refer to each other by index.
 #[derive(Debug)]
 pub struct Model {
     pub nodes: Vec<Node>,
     pub root: usize,
+    /// For the subschemas that a combination lists: a hash of their JSON.
+    pub fingerprints: HashMap<usize, u64>,
+    /// The subschemas with `"connect.type": "bytes"`.
+    pub connect_bytes: HashSet<usize>,
 }
 
 /// What a subschema accepts.
@@ -32,13 +36,15 @@ pub enum Node {
     Nothing,
     Null,
     Boolean,
-    Text(Text),
-    Number(Number),
+    Text(Box<Text>),
+    Number(Box<Number>),
     Object(Box<Object>),
     Array(Box<Array>),
-    /// One of these values.
-    Values(Vec<Value>),
+    /// One of these values, each as a text that equal values share.
+    Values(BTreeSet<String>),
     Not(usize),
+    /// `if`, `then` and `else`.
+    Conditional,
     Combined(Criterion, Vec<usize>),
     /// A reference.
     Same(usize),
@@ -65,7 +71,7 @@ pub struct Number {
     pub minimum: Option<f64>,
     pub exclusive_maximum: Option<f64>,
     pub exclusive_minimum: Option<f64>,
-    pub multiple_of: Option<f64>,
+    pub multiple_of: Option<Decimal>,
     pub is_whole: bool,
 }
 
@@ -90,8 +96,8 @@ pub struct Object {
     pub count_max: Option<f64>,
     pub count_min: Option<f64>,
     /// `dependentRequired`
-    pub needed_names: Vec<(String, Vec<String>)>,
-    pub needed_schemas: Vec<(String, usize)>,
+    pub needed_names: BTreeMap<String, BTreeSet<String>>,
+    pub needed_schemas: BTreeMap<String, usize>,
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -107,49 +113,47 @@ pub struct Array {
     pub is_unique: bool,
 }
 
-/// The target of a reference: a document (0 is the schema itself) and a JSON pointer.
-type SchemaLocation = (usize, String);
-
 struct Loader<'a> {
-    documents: Vec<(&'a str, &'a Value)>,
-    nodes: Vec<Node>,
+    resolver: Resolver<'a>,
+    /// That of the schema itself, which registries apply to its references too.
+    draft: Draft,
+    is_checking: bool,
+    model: Model,
     depth: usize,
     /// The targets that have been loaded.
     known: HashMap<SchemaLocation, usize>,
-    /// Built when a reference first needs it.
-    names: Option<Names<'a>>,
-    path_bytes: Budget,
-}
-
-/// The locations of named subschemas; the first of several with the same name.
-#[derive(Default)]
-struct Names<'a> {
-    /// Documents, by the names of references and by their `$id`.
-    documents: HashMap<&'a str, usize>,
-    /// Any part, by its `$id`.
-    ids: HashMap<&'a str, SchemaLocation>,
-    /// Paths, by the document and an anchor in it.
-    anchors: HashMap<(usize, &'a str), String>,
+    /// The fingerprints of the arrays and objects that have been hashed, by address.
+    hashed: HashMap<*const Json, u64>,
 }
 
 impl Model {
     pub fn of(document: &Document) -> Result<Self, Invalid> {
-        let own = std::iter::once(("", &document.root));
-        let others = document.references.iter().map(|(name, value)| (name.as_str(), value));
+        Self::load(document, false)
+    }
+
+    /// Also fails for a malformed keyword in the schema's own text.
+    pub fn checked(document: &Document) -> Result<Self, Invalid> {
+        Self::load(document, true)
+    }
+
+    fn load(document: &Document, is_checking: bool) -> Result<Self, Invalid> {
         let mut loader = Loader {
-            documents: own.chain(others).collect(),
-            nodes: Vec::new(),
+            resolver: Resolver::new(document),
+            draft: draft_of(&document.root),
+            is_checking,
+            model: Self {
+                nodes: Vec::new(),
+                root: 0,
+                fingerprints: HashMap::new(),
+                connect_bytes: HashSet::new(),
+            },
             depth: 0,
-            known: HashMap::new(),
-            names: None,
-            path_bytes: Budget::new(PATH_BYTES_MAX),
+            known: HashMap::from([((0, String::new()), 0)]),
+            hashed: HashMap::new(),
         };
-        let root = loader.reserve()?;
-        loader.known.insert((0, String::new()), root);
-        loader.nodes[root] = loader.node(&document.root, 0, "")?;
-        let mut model = Self { nodes: loader.nodes, root };
-        model.shorten_references();
-        Ok(model)
+        loader.add(&document.root, 0, "")?;
+        loader.model.shorten_references();
+        Ok(loader.model)
     }
 
     /// Points each reference directly at the end of its chain. A circular one accepts anything.
@@ -182,21 +186,17 @@ impl Model {
 }
 
 impl Loader<'_> {
-    fn reserve(&mut self) -> Result<usize, Invalid> {
-        if self.nodes.len() >= NODES_MAX {
+    fn push(&mut self, node: Node) -> Result<usize, Invalid> {
+        if self.model.nodes.len() >= NODES_MAX {
             return Err(Invalid::new("", format!("the schema has more parts than the limit of {NODES_MAX}")));
         }
-        self.nodes.push(Node::Anything);
-        Ok(self.nodes.len() - 1)
+        self.model.nodes.push(node);
+        Ok(self.model.nodes.len() - 1)
     }
 
-    fn add(&mut self, value: &Value, document: usize, path: &str) -> Result<usize, Invalid> {
-        let at = self.reserve()?;
-        self.nodes[at] = self.node(value, document, path)?;
-        Ok(at)
-    }
-
-    fn node(&mut self, value: &Value, document: usize, path: &str) -> Result<Node, Invalid> {
+    /// The index of the subschema is the number of nodes before the call.
+    fn add(&mut self, value: &Json, document: usize, path: &str) -> Result<usize, Invalid> {
+        let at = self.push(Node::Anything)?;
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(Invalid::new(
@@ -204,324 +204,310 @@ impl Loader<'_> {
                 format!("schemas and references are nested deeper than the limit of {DEPTH_MAX} levels"),
             ));
         }
-        spend(&mut self.path_bytes, path.len())?;
-        let node = self.part(value, document, path)?;
-        self.depth -= 1;
-        Ok(node)
-    }
-
-    fn part(&mut self, value: &Value, document: usize, path: &str) -> Result<Node, Invalid> {
-        let object = match value {
-            Value::Bool(true) => return Ok(Node::Anything),
-            Value::Bool(false) => return Ok(Node::Nothing),
-            Value::Object(object) => object,
+        self.resolver.spend(path)?;
+        if value.get("connect.type").and_then(Json::as_str) == Some("bytes") {
+            self.model.connect_bytes.insert(at);
+        }
+        self.model.nodes[at] = match value {
+            Json::Bool(true) => Node::Anything,
+            Json::Bool(false) => Node::Nothing,
+            Json::Object(object) => self.node(object, document, path)?,
             _ => return Err(Invalid::new(path, "a schema is expected: an object, true or false")),
         };
+        self.depth -= 1;
+        Ok(at)
+    }
+
+    /// A keyword's value, unless the draft does not have that keyword.
+    fn keyword<'v>(&self, object: &'v Members, key: &str) -> Option<&'v Json> {
+        let is_known = match key {
+            "const" | "contains" | "propertyNames" => self.draft != Draft::Draft4,
+            "if" | "then" | "else" => !matches!(self.draft, Draft::Draft4 | Draft::Draft6),
+            "dependencies" => !is_modern(self.draft),
+            "additionalItems" => self.draft != Draft::Draft202012,
+            "$dynamicRef"
+            | "prefixItems"
+            | "dependentRequired"
+            | "dependentSchemas"
+            | "unevaluatedItems"
+            | "unevaluatedProperties" => is_modern(self.draft),
+            _ => true,
+        };
+        object.get(key).filter(|_| is_known)
+    }
+
+    fn node(&mut self, object: &Members, document: usize, path: &str) -> Result<Node, Invalid> {
         let mut parts = Vec::new();
-        if let Some(target) = object.get("$ref").or_else(|| object.get("$dynamicRef")).and_then(Value::as_str)
+        if let Some(target) =
+            object.get("$ref").or(self.keyword(object, "$dynamicRef")).and_then(Json::as_str)
         {
-            parts.push(Node::Same(self.reference(target, document, path)?));
+            let reference = Node::Same(self.reference(target, document, path)?);
+            // Up to draft 7, the keywords beside a reference have no effect.
+            if !is_modern(self.draft) {
+                return Ok(reference);
+            }
+            parts.push(reference);
+        }
+        if self.is_checking && document == 0 {
+            check::keywords(object, self.draft, path)?;
         }
         for (key, criterion) in
             [("allOf", Criterion::All), ("anyOf", Criterion::Any), ("oneOf", Criterion::One)]
         {
-            if let Some(listed) = object.get(key).and_then(Value::as_array) {
-                parts.push(Node::Combined(criterion, self.list(listed, document, &format!("{path}/{key}"))?));
+            if let Some(listed) = object.get(key).and_then(Json::as_array) {
+                parts.push(Node::Combined(
+                    criterion,
+                    self.distinct(listed, document, &format!("{path}/{key}"))?,
+                ));
             }
         }
         if let Some(not) = object.get("not") {
             parts.push(Node::Not(self.add(not, document, &format!("{path}/not"))?));
         }
-        if let Some(values) = object.get("enum").and_then(Value::as_array) {
-            parts.push(Node::Values(values.clone()));
-        }
-        if let Some(value) = object.get("const") {
-            parts.push(Node::Values(vec![value.clone()]));
+        let values = [
+            object.get("enum").and_then(Json::as_array),
+            self.keyword(object, "const").map(std::slice::from_ref),
+        ];
+        parts.extend(
+            values.into_iter().flatten().map(|values| Node::Values(values.iter().map(comparable).collect())),
+        );
+        if ["if", "then", "else"].iter().any(|key| self.keyword(object, key).is_some()) {
+            parts.push(Node::Conditional);
         }
         parts.extend(self.types(object, document, path)?);
-        if parts.len() > 1 {
-            let parts = parts.into_iter().map(|part| {
-                let at = self.reserve()?;
-                self.nodes[at] = part;
-                Ok(at)
-            });
-            return Ok(Node::Combined(Criterion::All, parts.collect::<Result<_, Invalid>>()?));
-        }
-        Ok(parts.pop().unwrap_or(Node::Anything))
+        self.combined(Criterion::All, parts)
     }
 
-    fn list(&mut self, listed: &[Value], document: usize, path: &str) -> Result<Vec<usize>, Invalid> {
-        let one = |(index, value)| self.add(value, document, &format!("{path}/{index}"));
-        listed.iter().enumerate().map(one).collect()
+    fn combined(&mut self, criterion: Criterion, mut parts: Vec<Node>) -> Result<Node, Invalid> {
+        if parts.len() < 2 {
+            return Ok(parts.pop().unwrap_or(Node::Anything));
+        }
+        Ok(Node::Combined(
+            criterion,
+            parts.into_iter().map(|part| self.push(part)).collect::<Result<_, _>>()?,
+        ))
+    }
+
+    /// The subschemas of a combination, without repetitions.
+    fn distinct(&mut self, listed: &[Json], document: usize, path: &str) -> Result<Vec<usize>, Invalid> {
+        let (mut parts, mut seen) = (Vec::new(), HashSet::new());
+        for (index, value) in listed.iter().enumerate() {
+            let fingerprint = self.fingerprint(value);
+            if seen.insert(fingerprint) {
+                let at = self.add(value, document, &format!("{path}/{index}"))?;
+                self.model.fingerprints.insert(at, fingerprint);
+                parts.push(at);
+            }
+        }
+        Ok(parts)
+    }
+
+    /// A hash that does not depend on the order of members.
+    fn fingerprint(&mut self, value: &Json) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        if let Some(known) = self.hashed.get(&std::ptr::from_ref(value)) {
+            return *known;
+        }
+        let parts: Vec<_> = match value {
+            Json::Array(items) => items.iter().map(|item| (None, self.fingerprint(item))).collect(),
+            Json::Object(all) => {
+                let sorted: BTreeMap<_, _> =
+                    all.iter().map(|(name, part)| (Some(name), self.fingerprint(part))).collect();
+                sorted.into_iter().collect()
+            }
+            _ => return hasher.hash_one(value.to_string()),
+        };
+        let fingerprint = hasher.hash_one((value.as_array().is_some(), parts));
+        self.hashed.insert(value, fingerprint);
+        fingerprint
     }
 
     /// The types that `type` lists; without it, those that the keywords imply.
-    fn types(
-        &mut self,
-        object: &Map<String, Value>,
-        document: usize,
-        path: &str,
-    ) -> Result<Vec<Node>, Invalid> {
-        let listed: Vec<&str> = match object.get("type") {
-            Some(Value::String(one)) => vec![one],
-            Some(Value::Array(all)) => {
-                let mut seen = BTreeSet::new();
-                all.iter().filter_map(Value::as_str).filter(|kind| seen.insert(*kind)).collect()
-            }
+    fn types(&mut self, object: &Members, document: usize, path: &str) -> Result<Vec<Node>, Invalid> {
+        let listed: BTreeSet<&str> = match object.get("type") {
+            Some(Json::String(one)) => [one.as_str()].into(),
+            Some(Json::Array(all)) => all.iter().filter_map(Json::as_str).collect(),
             _ => {
                 let about = [("string", TEXT), ("number", NUMBER), ("object", OBJECT), ("array", ARRAY)];
-                let is_meant = |words: &[&str]| words.iter().any(|word| object.contains_key(*word));
-                let meant = about.into_iter().filter(|(_, words)| is_meant(words)).map(|(kind, _)| kind);
-                return meant.map(|kind| self.of_type(kind, object, document, path)).collect();
+                let is_meant = |words: &[&str]| words.iter().any(|word| self.keyword(object, word).is_some());
+                let meant: Vec<_> = about.into_iter().filter(|(_, words)| is_meant(words)).collect();
+                return meant
+                    .into_iter()
+                    .map(|(kind, _)| self.of_type(kind, object, document, path))
+                    .collect();
             }
         };
-        let mut types = Vec::new();
-        for kind in &listed {
-            types.push(self.of_type(kind, object, document, path)?);
-        }
-        if listed.len() < 2 {
-            return Ok(types);
-        }
-        let mut parts = Vec::new();
-        for kind in types {
-            let at = self.reserve()?;
-            self.nodes[at] = kind;
-            parts.push(at);
-        }
-        Ok(vec![Node::Combined(Criterion::Any, parts)])
+        let types = listed.into_iter().map(|kind| self.of_type(kind, object, document, path));
+        let types = types.collect::<Result<_, _>>()?;
+        Ok(vec![self.combined(Criterion::Any, types)?])
     }
 
     fn of_type(
         &mut self,
         kind: &str,
-        object: &Map<String, Value>,
+        object: &Members,
         document: usize,
         path: &str,
     ) -> Result<Node, Invalid> {
         Ok(match kind {
             "null" => Node::Null,
             "boolean" => Node::Boolean,
-            "string" => Node::Text(Text {
-                length_max: number(object, "maxLength"),
-                length_min: number(object, "minLength"),
-                pattern: object.get("pattern").and_then(Value::as_str).map(str::to_owned),
-            }),
+            "string" => Node::Text(Text::of(object)),
             "integer" | "number" => Node::Number(Number::of(object, kind == "integer")),
-            "object" => Node::Object(Box::new(self.object(object, document, path)?)),
-            "array" => Node::Array(Box::new(self.array(object, document, path)?)),
+            "object" => Node::Object(self.object(object, document, path)?),
+            "array" => Node::Array(self.array(object, document, path)?),
             other => return Err(Invalid::new(path, format!("there is no type {other:?}"))),
         })
     }
 
-    fn named(
+    fn named<C: FromIterator<(String, usize)>>(
         &mut self,
-        object: &Map<String, Value>,
+        object: &Members,
         key: &str,
         document: usize,
         path: &str,
-    ) -> Result<Vec<(String, usize)>, Invalid> {
-        let Some(parts) = object.get(key).and_then(Value::as_object) else { return Ok(Vec::new()) };
-        let mut named = Vec::with_capacity(parts.len());
+    ) -> Result<C, Invalid> {
+        let mut named = Vec::new();
         // An array in `dependencies` names properties.
-        for (name, value) in parts.iter().filter(|(_, value)| !value.is_array()) {
-            let path = format!("{path}/{key}/{}", escaped(name));
-            named.push((name.clone(), self.add(value, document, &path)?));
+        for (name, value) in
+            members(object.get(key)).filter(|(_, value)| key != "dependencies" || value.as_array().is_none())
+        {
+            named
+                .push((name.clone(), self.add(value, document, &format!("{path}/{key}/{}", escaped(name)))?));
         }
-        Ok(named)
+        Ok(named.into_iter().collect())
     }
 
     fn beyond(
         &mut self,
-        object: &Map<String, Value>,
+        object: &Members,
         key: &str,
         document: usize,
         path: &str,
     ) -> Result<Additional, Invalid> {
-        Ok(match object.get(key) {
-            None | Some(Value::Bool(true)) => Additional::Allowed,
-            Some(Value::Bool(false)) => Additional::Forbidden,
+        Ok(match self.keyword(object, key) {
+            None | Some(Json::Bool(true)) => Additional::Allowed,
+            Some(Json::Bool(false)) => Additional::Forbidden,
+            Some(Json::Object(empty)) if empty.is_empty() && key.starts_with("unevaluated") => {
+                Additional::Allowed
+            }
             Some(value) => Additional::Fitting(self.add(value, document, &format!("{path}/{key}"))?),
         })
     }
 
-    fn object(
-        &mut self,
-        object: &Map<String, Value>,
-        document: usize,
-        path: &str,
-    ) -> Result<Object, Invalid> {
-        let names = |value: &Value| -> Vec<String> {
-            value.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+    fn object(&mut self, object: &Members, document: usize, path: &str) -> Result<Box<Object>, Invalid> {
+        let is_modern = is_modern(self.draft);
+        let (of_names, of_schemas) = if is_modern {
+            ("dependentRequired", "dependentSchemas")
+        } else {
+            ("dependencies", "dependencies")
         };
-        let needed = ["dependencies", "dependentRequired"].into_iter();
-        let needed = needed.filter_map(|key| object.get(key)?.as_object()).flatten();
-        let mut needed_schemas = self.named(object, "dependencies", document, path)?;
-        needed_schemas.extend(self.named(object, "dependentSchemas", document, path)?);
-        let has_default = |(_, value): &(&String, &Value)| value.get("default").is_some();
-        let properties = object.get("properties").and_then(Value::as_object).into_iter().flatten();
-        Ok(Object {
-            with_default: properties.filter(has_default).map(|(name, _)| name.clone()).collect(),
-            properties: self.named(object, "properties", document, path)?.into_iter().collect(),
-            required: object.get("required").map(names).unwrap_or_default().into_iter().collect(),
-            patterns: self.named(object, "patternProperties", document, path)?,
-            beyond: self.beyond(object, "additionalProperties", document, path)?,
-            unevaluated: self.beyond(object, "unevaluatedProperties", document, path)?,
-            count_max: number(object, "maxProperties"),
-            count_min: number(object, "minProperties"),
-            needed_names: needed
-                .filter(|(_, value)| value.is_array())
-                .map(|(name, value)| (name.clone(), names(value)))
-                .collect(),
-            needed_schemas,
-        })
+        let mut node = Object::of(object, of_names);
+        // Confluent's registry counts a default of null only up to draft 7.
+        let has_default =
+            |value: &Json| value.get("default").is_some_and(|it| !is_modern || *it != Json::Null);
+        let defaults = members(object.get("properties")).filter(|(_, value)| has_default(value));
+        node.with_default = defaults.map(|(name, _)| name.clone()).collect();
+        node.properties = self.named(object, "properties", document, path)?;
+        node.patterns = self.named(object, "patternProperties", document, path)?;
+        node.beyond = self.beyond(object, "additionalProperties", document, path)?;
+        node.unevaluated = self.beyond(object, "unevaluatedProperties", document, path)?;
+        node.needed_schemas = self.named(object, of_schemas, document, path)?;
+        Ok(node)
     }
 
-    fn array(&mut self, object: &Map<String, Value>, document: usize, path: &str) -> Result<Array, Invalid> {
-        let mut array = Array {
-            beyond: self.beyond(object, "additionalItems", document, path)?,
-            unevaluated: self.beyond(object, "unevaluatedItems", document, path)?,
-            count_max: number(object, "maxItems"),
-            count_min: number(object, "minItems"),
-            contains_max: number(object, "maxContains"),
-            contains_min: number(object, "minContains"),
-            is_unique: object.get("uniqueItems") == Some(&Value::Bool(true)),
-            ..Array::default()
-        };
-        match (object.get("prefixItems"), object.get("items")) {
-            (Some(Value::Array(first)), _) => {
-                array.first = self.list(first, document, &format!("{path}/prefixItems"))?;
+    fn array(&mut self, object: &Members, document: usize, path: &str) -> Result<Box<Array>, Invalid> {
+        let mut array = Array::of(object, is_modern(self.draft));
+        array.beyond = self.beyond(object, "additionalItems", document, path)?;
+        array.unevaluated = self.beyond(object, "unevaluatedItems", document, path)?;
+        let (key, first) = match (self.keyword(object, "prefixItems"), object.get("items")) {
+            (Some(Json::Array(first)), _) => {
                 array.beyond = self.beyond(object, "items", document, path)?;
+                ("prefixItems", &first[..])
             }
-            (_, Some(Value::Array(first))) => {
-                array.first = self.list(first, document, &format!("{path}/items"))?;
+            (_, Some(Json::Array(first))) => ("items", &first[..]),
+            (_, Some(Json::Bool(_))) if is_modern(self.draft) => {
+                array.beyond = self.beyond(object, "items", document, path)?;
+                return Ok(array);
             }
-            (_, Some(every)) => array.every = Some(self.add(every, document, &format!("{path}/items"))?),
-            _ => {}
+            (_, every) => {
+                array.every =
+                    every.map(|every| self.add(every, document, &format!("{path}/items"))).transpose()?;
+                return Ok(array);
+            }
+        };
+        for (index, value) in first.iter().enumerate() {
+            array.first.push(self.add(value, document, &format!("{path}/{key}/{index}"))?);
         }
         Ok(array)
     }
 
     fn reference(&mut self, target: &str, document: usize, path: &str) -> Result<usize, Invalid> {
-        let missing = || {
+        let (place, value) = self.resolver.resolve(target, document)?.ok_or_else(|| {
             Invalid::new(path, format!("there is no schema {target:?}; it may be missing in the references"))
-        };
-        let (address, fragment) = target.split_once('#').unwrap_or((target, ""));
-        let place = self.find(address, fragment, document)?.ok_or_else(missing)?;
+        })?;
         if let Some(at) = self.known.get(&place) {
             return Ok(*at);
         }
-        let value = self.documents[place.0].1.pointer(&place.1).ok_or_else(missing)?;
-        let at = self.reserve()?;
-        self.known.insert(place.clone(), at);
-        self.nodes[at] = self.node(value, place.0, &place.1)?;
-        Ok(at)
-    }
-
-    fn find(
-        &mut self,
-        address: &str,
-        fragment: &str,
-        document: usize,
-    ) -> Result<Option<SchemaLocation>, Invalid> {
-        let is_pointer = fragment.is_empty() || fragment.starts_with('/');
-        if address.is_empty() && is_pointer {
-            return Ok(Some((document, crate::percent::decode_lossy(fragment))));
-        }
-        let names = match &mut self.names {
-            Some(names) => names,
-            none => none.insert(Names::of(&self.documents, &mut self.path_bytes)?),
-        };
-        let base = self.documents[document].1.get("$id").and_then(Value::as_str).unwrap_or_default();
-        let around =
-            if address.is_empty() { Some((document, String::new())) } else { names.place(address, base) };
-        let place = around.and_then(|(document, around)| match is_pointer {
-            true => Some((document, around + &crate::percent::decode_lossy(fragment))),
-            false => Some((document, names.anchors.get(&(document, fragment))?.clone())),
-        });
-        spend(&mut self.path_bytes, base.len() + place.as_ref().map_or(0, |(_, path)| path.len()))?;
-        Ok(place)
+        self.known.insert(place.clone(), self.model.nodes.len());
+        self.add(value, place.0, &place.1)
     }
 }
 
-fn spend(path_bytes: &mut Budget, bytes: usize) -> Result<(), Invalid> {
-    if path_bytes.spend(bytes) {
-        return Ok(());
-    }
-    Err(Invalid::new(
-        "",
-        format!("the paths of the schema's parts pass the limit of {} MiB", PATH_BYTES_MAX >> 20),
-    ))
-}
-
-impl<'a> Names<'a> {
-    fn of(documents: &[(&'a str, &'a Value)], path_bytes: &mut Budget) -> Result<Self, Invalid> {
-        let mut names = Self::default();
-        for (at, (name, value)) in documents.iter().enumerate() {
-            let id = value.get("$id").and_then(Value::as_str).map(|id| id.trim_end_matches('#'));
-            for name in std::iter::once(*name).chain(id) {
-                names.documents.entry(name).or_insert(at);
-            }
-            names.add(value, at, &mut String::new(), path_bytes)?;
-        }
-        Ok(names)
-    }
-
-    fn add(
-        &mut self,
-        value: &'a Value,
-        document: usize,
-        path: &mut String,
-        path_bytes: &mut Budget,
-    ) -> Result<(), Invalid> {
-        let said = |key: &str| value.get(key).and_then(Value::as_str);
-        if let Some(id) = said("$id") {
-            spend(path_bytes, path.len())?;
-            self.ids.entry(id).or_insert_with(|| (document, path.clone()));
-        }
-        let anchors =
-            [said("$anchor"), said("$dynamicAnchor"), said("$id").and_then(|id| id.strip_prefix('#'))];
-        for anchor in anchors.into_iter().flatten() {
-            spend(path_bytes, path.len())?;
-            self.anchors.entry((document, anchor)).or_insert_with(|| path.clone());
-        }
-        for (step, part) in super::parts(value) {
-            let length = path.len();
-            path.extend(["/", &escaped(&step)]);
-            self.add(part, document, path, path_bytes)?;
-            path.truncate(length);
-        }
-        Ok(())
-    }
-
-    /// Resolves `address` in a document whose `$id` is `base`, to a document or to a subschema with its own `$id`.
-    fn place(&self, address: &str, base: &str) -> Option<SchemaLocation> {
-        let joined = base.rsplit_once('/').map(|(folder, _)| format!("{folder}/{address}"));
-        let forms = || std::iter::once(address).chain(joined.as_deref());
-        let document = forms().filter_map(|name| self.documents.get(name)).min();
-        document
-            .map(|at| (*at, String::new()))
-            .or_else(|| forms().filter_map(|name| self.ids.get(name)).min().cloned())
+impl Text {
+    fn of(object: &Members) -> Box<Self> {
+        Box::new(Self {
+            length_max: number(object, "maxLength"),
+            length_min: number(object, "minLength"),
+            pattern: object.get("pattern").and_then(Json::as_str).map(str::to_owned),
+        })
     }
 }
 
 impl Number {
-    fn of(object: &Map<String, Value>, is_whole: bool) -> Self {
-        let mut number_of = Self {
+    fn of(object: &Members, is_whole: bool) -> Box<Self> {
+        Box::new(Self {
             maximum: number(object, "maximum"),
             minimum: number(object, "minimum"),
             exclusive_maximum: number(object, "exclusiveMaximum"),
             exclusive_minimum: number(object, "exclusiveMinimum"),
-            multiple_of: number(object, "multipleOf"),
+            multiple_of: object.get("multipleOf").and_then(Json::as_decimal),
             is_whole,
+        })
+    }
+}
+
+impl Object {
+    /// Without its subschemas. `needed` is the draft's keyword for properties that require others.
+    fn of(object: &Members, needed: &str) -> Box<Self> {
+        let names = |value: &Json| {
+            Some(value.as_array()?.iter().filter_map(Json::as_str).map(str::to_owned).collect())
         };
-        // In draft 4 a flag makes the bound an exclusive one.
-        if object.get("exclusiveMaximum") == Some(&Value::Bool(true)) {
-            number_of.exclusive_maximum = number_of.maximum.take();
-        }
-        if object.get("exclusiveMinimum") == Some(&Value::Bool(true)) {
-            number_of.exclusive_minimum = number_of.minimum.take();
-        }
-        number_of
+        Box::new(Self {
+            required: object.get("required").and_then(names).unwrap_or_default(),
+            count_max: number(object, "maxProperties"),
+            count_min: number(object, "minProperties"),
+            needed_names: members(object.get(needed))
+                .filter_map(|(name, value)| Some((name.clone(), names(value)?)))
+                .filter(|(_, names): &(_, BTreeSet<_>)| !names.is_empty())
+                .collect(),
+            ..Self::default()
+        })
+    }
+}
+
+impl Array {
+    /// Without its subschemas.
+    fn of(object: &Members, is_modern: bool) -> Box<Self> {
+        let counts = is_modern && object.contains_key("contains");
+        Box::new(Self {
+            count_max: number(object, "maxItems"),
+            count_min: number(object, "minItems"),
+            contains_max: number(object, "maxContains").filter(|_| counts),
+            contains_min: counts.then(|| number(object, "minContains").unwrap_or(1.0)),
+            is_unique: object.get("uniqueItems") == Some(&Json::Bool(true)),
+            ..Self::default()
+        })
     }
 }
 
@@ -551,10 +537,7 @@ const ARRAY: &[&str] = &[
     "contains",
 ];
 
-fn number(object: &Map<String, Value>, key: &str) -> Option<f64> {
-    object.get(key).and_then(Value::as_f64)
-}
-
-fn escaped(key: &str) -> String {
-    key.replace('~', "~0").replace('/', "~1")
+/// Bounds are compared as doubles, as by Confluent's registry.
+fn number(object: &Members, key: &str) -> Option<f64> {
+    object.get(key)?.as_number()?.parse().ok()
 }

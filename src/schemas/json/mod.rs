@@ -1,67 +1,127 @@
 //! JSON Schema, drafts 4 to 2020-12: the model of a schema ([`load`]), [`compatibility`], and validation of records
 //! ([`Validator`]).
 
+mod check;
 mod compare;
 pub mod compatibility;
 mod graph;
+mod instance;
+mod keywords;
 pub mod load;
+mod matching;
+mod numbers;
+mod references;
+mod standard;
 mod validator;
 
 use std::borrow::Cow;
 
+use jsonschema::Draft;
 use serde_json::Value;
 pub use validator::Validator;
 
-use crate::Invalid;
+use crate::exact::Json;
+use crate::{Invalid, SCHEMA_DEPTH_MAX};
 
 /// A schema, with those that it refers to.
 #[derive(Debug, Clone)]
 pub struct Document {
-    pub root: Value,
+    pub root: Json,
     /// By the names under which the schema mentions them.
-    pub references: Vec<(String, Value)>,
+    pub references: Vec<(String, Json)>,
 }
 
 impl Document {
-    /// If `is_new`, fails for a schema that is invalid in its draft or has an unresolved reference.
+    /// If `is_new`, fails for a schema with a malformed keyword or an unresolved reference.
     pub fn parse(text: &str, references: &[(&str, &str)], is_new: bool) -> Result<Self, Invalid> {
-        let root = crate::parse_json(text)?;
-        if !root.is_object() && !root.is_boolean() {
+        let root = parse(text)?;
+        if !matches!(root, Json::Object(_) | Json::Bool(_)) {
             return Err(Invalid::new("", "an object, true or false is expected"));
         }
-        let read = |(name, text): &(&str, &str)| Ok(((*name).to_owned(), crate::parse_json(text)?));
+        let read = |(name, text): &(&str, &str)| Ok(((*name).to_owned(), parse(text)?));
         let references = references.iter().map(read).collect::<Result<_, Invalid>>()?;
         let document = Self { root, references };
         if is_new {
-            let checked = if document.names_draft() {
-                jsonschema::meta::validate(&document.root)
-            } else {
-                jsonschema::draft7::meta::validate(&document.root)
-            };
-            if let Err(error) = checked {
-                return Err(Invalid::new(&error.instance_path().to_string(), error.to_string()));
-            }
-            load::Model::of(&document)?;
+            load::Model::checked(&document)?;
         }
         Ok(document)
-    }
-
-    /// Whether the schema declares its draft. The default is draft 7, as in other registries.
-    fn names_draft(&self) -> bool {
-        self.root.get("$schema").is_some()
     }
 
     /// The text that is stored, without white space.
     #[must_use]
     pub fn canonical(&self) -> String {
-        self.root.to_string()
+        self.root.schema_text()
     }
 
     /// The canonical text with sorted keys.
     #[must_use]
     pub fn normalized(&self) -> String {
-        crate::sorted(&self.root).to_string()
+        self.root.sorted().schema_text()
     }
+
+    /// The properties of the outermost object.
+    #[must_use]
+    pub fn field_names(&self) -> Vec<String> {
+        members(self.root.get("properties")).map(|(name, _)| name.clone()).collect()
+    }
+}
+
+fn parse(text: &str) -> Result<Json, Invalid> {
+    let text = text.trim_start_matches('\u{feff}').as_bytes();
+    let mut json = Json::parse(text, SCHEMA_DEPTH_MAX).map_err(|why| Invalid::not_json(&why))?;
+    json.walk(&mut |part| {
+        if let Json::Number(text) = part
+            && let Some(stored) = stored_number(text)
+        {
+            *text = stored;
+        }
+    });
+    Ok(json)
+}
+
+/// A number as Java's `BigDecimal` writes it, with all its digits. `None` if the exponent is too large for that.
+fn stored_number(text: &str) -> Option<String> {
+    let (number, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let mut digits = [whole, fraction].concat().trim_start_matches(['-', '0']).to_owned();
+    let sign = if number.starts_with('-') && !digits.is_empty() { "-" } else { "" };
+    digits.extend(digits.is_empty().then_some('0'));
+    let scale = i64::try_from(fraction.len()).ok()? - i64::from(power.parse::<i32>().ok()?);
+    let exponent = i64::try_from(digits.len()).ok()? - 1 - scale;
+    Some(match usize::try_from(scale).ok().filter(|_| exponent >= -6) {
+        Some(scale) => format!("{sign}{}", crate::exact::with_point(digits, scale)),
+        None => {
+            let scale = digits.len() - 1;
+            format!("{sign}{}E{exponent:+}", crate::exact::with_point(digits, scale))
+        }
+    })
+}
+
+/// The draft that a schema declares. The default is draft 7, as in other registries.
+fn draft_of(schema: &Json) -> Draft {
+    let address = schema.get("$schema").and_then(Json::as_str).unwrap_or_default().trim_end_matches('#');
+    match address.split_once("://json-schema.org/").map(|(_, path)| path) {
+        Some("draft-04/schema" | "schema") => Draft::Draft4,
+        Some("draft-06/schema") => Draft::Draft6,
+        Some("draft/2019-09/schema") => Draft::Draft201909,
+        Some("draft/2020-12/schema") => Draft::Draft202012,
+        _ => Draft::Draft7,
+    }
+}
+
+/// Whether `draft` is 2019-09 or later.
+fn is_modern(draft: Draft) -> bool {
+    matches!(draft, Draft::Draft201909 | Draft::Draft202012)
+}
+
+/// The members of a keyword's value, if it is an object.
+fn members(value: Option<&Json>) -> impl Iterator<Item = (&String, &Json)> {
+    value.and_then(Json::as_object).into_iter().flatten()
+}
+
+/// A name as a step of a JSON pointer.
+fn escaped(name: &str) -> String {
+    name.replace('~', "~0").replace('/', "~1")
 }
 
 /// The members of an object with their names, or the items of an array with their indexes.
@@ -71,3 +131,6 @@ fn parts(value: &Value) -> impl Iterator<Item = (Cow<'_, str>, &Value)> {
         value.as_array().into_iter().flatten().enumerate().map(|(at, part)| (at.to_string().into(), part)),
     )
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,11 +3,14 @@
 use std::collections::HashSet;
 
 use jsonschema::error::ValidationErrorKind;
-use jsonschema::{Draft, PatternOptions, Registry, RegistryBuilder};
+use jsonschema::{PatternOptions, Registry, RegistryBuilder};
 use serde_json::Value;
 
-use super::Document;
 use super::graph::Graph;
+use super::instance::Exact;
+use super::numbers::{self, Rules};
+use super::{Document, draft_of, standard};
+use crate::exact::Json;
 use crate::{Invalid, MESSAGE_CHARACTERS_MAX, Unwritable};
 
 /// The base URI of a schema without `$id`.
@@ -27,7 +30,7 @@ const PATTERNS_BYTES_MAX: usize = 512 << 20;
 
 #[derive(Debug)]
 pub struct Validator {
-    compiled: jsonschema::Validator,
+    compiled: jsonschema::Validator<Exact>,
     graph: Graph,
     /// The deepest nesting of schemas that apply to one value.
     chain: usize,
@@ -36,10 +39,12 @@ pub struct Validator {
 impl Validator {
     /// Fails for an unresolved reference or an exceeded limit.
     pub fn of(document: &Document) -> Result<Self, Invalid> {
+        let standard = |schema| standard::schema(schema, draft_of(schema));
+        let root = &standard(&document.root);
+        let others: Vec<_> =
+            document.references.iter().map(|(name, schema)| (name, standard(schema))).collect();
         let mut patterns = HashSet::new();
-        for schema in
-            std::iter::once(&document.root).chain(document.references.iter().map(|(_, schema)| schema))
-        {
+        for schema in std::iter::once(root).chain(others.iter().map(|(_, schema)| schema)) {
             if survey(schema, &mut patterns) > UNEVALUATED_DEPTH_MAX {
                 return Err(invalid(format_args!(
                     "unevaluatedProperties and unevaluatedItems are nested deeper than the limit of {UNEVALUATED_DEPTH_MAX} levels"
@@ -47,23 +52,24 @@ impl Validator {
             }
         }
         let pattern_bytes = (PATTERNS_BYTES_MAX / patterns.len().max(1)).min(PATTERN_BYTES_MAX);
-        let draft =
-            if document.names_draft() { Draft::default().detect(&document.root) } else { Draft::Draft7 };
-        let with_root = references(document)?.add(BASE, draft.create_resource_ref(&document.root));
-        let graph =
-            Graph::of(&with_root.and_then(RegistryBuilder::prepare).map_err(invalid)?, &document.root, draft);
+        let draft = draft_of(&document.root).detect(root);
+        let with_root = references(&others, root)?.add(BASE, draft.create_resource_ref(root));
+        let graph = Graph::of(&with_root.and_then(RegistryBuilder::prepare).map_err(invalid)?, root, draft);
         let chain = graph.longest_chain()?;
-        let registry = references(document)?.prepare().map_err(invalid)?;
-        let mut options = jsonschema::options()
+        let registry = references(&others, root)?.prepare().map_err(invalid)?;
+        let mut options = jsonschema::options_for::<Exact>()
+            .with_keyword(numbers::KEYWORD, |_, text, _| {
+                Ok(Box::new(Rules::of(text.as_str().unwrap_or_default())))
+            })
             .with_registry(&registry)
             .with_pattern_options(PatternOptions::fancy_regex().size_limit(pattern_bytes));
-        if !document.names_draft() {
+        if root.get("$schema").is_none() {
             options = options.with_draft(draft);
         }
-        if document.root.get("$id").is_none() {
+        if root.get("$id").is_none() {
             options = options.with_base_uri(BASE);
         }
-        let compiled = options.build(&document.root).map_err(|error| match error.kind() {
+        let compiled = options.build(root).map_err(|error| match error.kind() {
             ValidationErrorKind::Format { format } if format == "regex" => invalid(format_args!(
                 "a pattern is wrong, or compiles to more than the limit of {} KiB: {error}",
                 pattern_bytes >> 10
@@ -75,12 +81,12 @@ impl Validator {
 
     /// Whether [`Self::check`] of this value needs [`crate::STACK_BYTES`].
     #[must_use]
-    pub fn needs_deep_stack(&self, value: &Value) -> bool {
-        self.chain * depth(value) > SHALLOW_LEVELS_MAX
+    pub fn needs_deep_stack(&self, value: &Json) -> bool {
+        self.chain * (1 + value.depth()) > SHALLOW_LEVELS_MAX
     }
 
-    pub fn check(&self, value: &Value) -> Result<(), Unwritable> {
-        let depth = depth(value);
+    pub fn check(&self, value: &Json) -> Result<(), Unwritable> {
+        let depth = 1 + value.depth();
         if self.chain * depth > LEVELS_MAX {
             let why = format!(
                 "{depth} levels of the record, each with up to {} schemas that refer to each other, pass the limit of {LEVELS_MAX}",
@@ -91,8 +97,8 @@ impl Validator {
         if self.compiled.is_valid(value) {
             return Ok(());
         }
-        let steps_max = (EXPLAINING_STEPS.0 + 10 * crate::size(value)).min(EXPLAINING_STEPS.1);
-        if !self.graph.has_few_paths(value, steps_max) {
+        let steps_max = (EXPLAINING_STEPS.0 + 10 * value.size()).min(EXPLAINING_STEPS.1);
+        if !self.graph.has_few_paths(&value.to_value(), steps_max) {
             let why = format!(
                 "the record does not fit the schema; finding the place would pass the limit of {steps_max} steps"
             );
@@ -114,12 +120,18 @@ fn invalid(error: impl std::fmt::Display) -> Invalid {
     Invalid::new("", error.to_string())
 }
 
-fn references(document: &Document) -> Result<RegistryBuilder<'_>, Invalid> {
+/// A name may be relative to the `$id` of `root`.
+fn references<'a>(all: &'a [(&String, Value)], root: &Value) -> Result<RegistryBuilder<'a>, Invalid> {
+    let id =
+        root.get("$id").or_else(|| root.get("id")).and_then(Value::as_str).filter(|id| id.contains("://"));
+    let folder = id.and_then(|id| id.rfind('/').map(|end| &id[..=end]));
     let (mut registry, mut known) = (Registry::new(), HashSet::new());
-    for (name, schema) in &document.references {
-        let address = if name.contains("://") { name.clone() } else { format!("{BASE}{name}") };
-        if known.insert(address.clone()) {
-            registry = registry.add(address, schema).map_err(invalid)?;
+    for (name, schema) in all {
+        for base in std::iter::once(BASE).chain(folder) {
+            let address = if name.contains("://") { (*name).clone() } else { format!("{base}{name}") };
+            if known.insert(address.clone()) {
+                registry = registry.add(address, schema).map_err(invalid)?;
+            }
         }
     }
     Ok(registry)
@@ -134,13 +146,4 @@ fn survey<'a>(schema: &'a Value, patterns: &mut HashSet<&'a str>) -> usize {
     let doubles = has(&["unevaluatedProperties", "unevaluatedItems"])
         && has(&["allOf", "anyOf", "oneOf", "if", "dependentSchemas"]);
     usize::from(doubles) + super::parts(schema).map(|(_, part)| survey(part, patterns)).max().unwrap_or(0)
-}
-
-/// 1 for a value without parts.
-fn depth(value: &Value) -> usize {
-    1 + match value {
-        Value::Array(all) => all.iter().map(depth).max().unwrap_or(0),
-        Value::Object(all) => all.values().map(depth).max().unwrap_or(0),
-        _ => 0,
-    }
 }

@@ -1,6 +1,7 @@
 //! JSON Schema.
 
-use klamm_schemas::{Kind, Parsed};
+use klamm_schemas::exact::Json;
+use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 
 use super::{assert_refused, differences, joined, nested, on_deep_stack, read};
 
@@ -15,7 +16,7 @@ pub(super) fn chain(count: usize, link: &str, last: &str) -> String {
 fn check(schema: &str, record: &str) -> Result<(), String> {
     let schema = Parsed::read(Kind::Json, schema, &[], false).unwrap();
     let validator = on_deep_stack(|| schema.validator()).map_err(|error| error.to_string())?.unwrap();
-    let value = serde_json::from_str(record).unwrap();
+    let value = Json::parse(record.as_bytes(), VALUE_DEPTH_MAX).unwrap();
     let check = || validator.check(&value).map_err(|error| error.to_string());
     if validator.needs_deep_stack(&value) { on_deep_stack(check) } else { check() }
 }
@@ -28,8 +29,22 @@ fn chains_of_references_work_up_to_the_limit() {
     for link in ["NEXT", r#"{"if":NEXT,"then":false}"#] {
         assert_refused(check(&chain(30_000, link, "{}"), "1"), "limit of 2000");
     }
-    assert_refused(read(Kind::Json, &chain(30_000, "NEXT", "{}")), "limit of 1000 levels");
+    assert_refused(read(Kind::Json, &chain(30_000, "NEXT", "{}")), "limit of 5000 levels");
     assert_refused(read(Kind::Json, &nested(100_000, r#"{"not":"#, "{}", "}")), "limit");
+}
+
+#[test]
+fn the_deepest_schemas_are_compared_and_validate_records() {
+    let link = r#"{"type":["object","null"],"enum":[{},null],"properties":{"next":NEXT}}"#;
+    let [whole, any] =
+        ["integer", "number"].map(|kind| chain(2_490, link, &format!(r#"{{"type":"{kind}"}}"#)));
+    let [old, new] = [&whole, &any].map(|text| read(Kind::Json, text).unwrap());
+    assert_eq!(differences(&new, &old), [""; 0]);
+    assert!(differences(&old, &new)[0].contains("COMBINED_TYPE_SUBSCHEMAS_CHANGED"));
+    assert_eq!(check(&whole, "{}"), Ok(()));
+    let text = nested(499, r#"{"properties":{"a":"#, r#"{"type":"null"}"#, "}}");
+    let schema = read(Kind::Json, &text).unwrap();
+    assert_eq!((differences(&schema, &schema), check(&text, r#"{"a":1}"#)), (vec![], Ok(())));
 }
 
 #[test]
@@ -90,13 +105,13 @@ fn wide_schemas_are_read_and_compared() {
         let schema = read(Kind::Json, &text).unwrap();
         assert_eq!(differences(&schema, &schema), [""; 0]);
     }
-    let alternatives = |count| {
-        read(
-            Kind::Json,
-            &format!(r#"{{"anyOf":[{}]}}"#, joined(count, ",", |n| format!(r#"{{"const":{n}}}"#))),
-        )
+    let alternatives = |count, title: &str| {
+        let parts = joined(count, ",", |n| format!(r#"{{"title":"{title}","const":{n}}}"#));
+        read(Kind::Json, &format!(r#"{{"anyOf":[{parts}]}}"#)).unwrap()
     };
-    assert!(differences(&alternatives(50_000).unwrap(), &alternatives(1).unwrap())[0].contains("limit of"));
+    let (old, new) = (alternatives(20_000, "a"), alternatives(20_001, "b"));
+    assert_eq!(differences(&new, &old), [""; 0]);
+    assert!(differences(&old, &new)[0].contains("SUM_TYPE_NARROWED"));
 }
 
 #[test]
@@ -104,7 +119,7 @@ fn a_long_name_is_not_repeated_without_limit() {
     let text = format!(
         r#"{{"properties":{{"{}":{{"allOf":[{}]}}}}}}"#,
         "n".repeat(1 << 20),
-        joined(50_000, ",", |_| "true".to_owned())
+        joined(50_000, ",", |n| format!(r#"{{"const":{n}}}"#))
     );
     assert_refused(read(Kind::Json, &text), "limit of 128 MiB");
 }

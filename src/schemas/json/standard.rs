@@ -1,0 +1,96 @@
+//! Rewrites a schema for the validator library, which accepts only what the meta-schemas allow and rounds numbers.
+
+use std::collections::HashSet;
+
+use jsonschema::Draft;
+use serde_json::Value;
+
+use super::numbers;
+use crate::exact::{Json, Members};
+
+/// A schema with the same meaning as `schema`. `draft` is the one that it is read in.
+pub(super) fn schema(schema: &Json, draft: Draft) -> Value {
+    let mut schema = schema.clone();
+    if let Json::Object(root) = &mut schema {
+        add_definitions(root);
+    }
+    rewrite(&mut schema, draft);
+    let mut value = schema.to_value();
+    if Draft::default().detect(&value) == Draft::Unknown
+        && let Some(root) = value.as_object_mut()
+    {
+        root.shift_remove("$schema");
+    }
+    value
+}
+
+/// Registries find `#/$defs/NAME` in `definitions` too. A reference avoids a second copy of its `$id`.
+fn add_definitions(root: &mut Members) {
+    let names: Vec<_> = super::members(root.get("definitions")).map(|(name, _)| name.clone()).collect();
+    if let Json::Object(all) = root.entry("$defs".to_owned()).or_insert_with(|| Json::Object(Members::new()))
+    {
+        for name in names {
+            let step: String = super::escaped(&name).bytes().map(|byte| format!("%{byte:02X}")).collect();
+            let reference = [("$ref".to_owned(), Json::String(format!("#/definitions/{step}")))];
+            all.entry(name).or_insert_with(|| Json::Object(reference.into()));
+        }
+    }
+}
+
+/// Unknown keywords are rewritten too, since a reference may point into them.
+fn rewrite(schema: &mut Json, draft: Draft) {
+    let object = match schema {
+        Json::Object(object) => object,
+        Json::Array(all) => return all.iter_mut().for_each(|part| rewrite(part, draft)),
+        _ => return,
+    };
+    numbers::extract(object, draft);
+    object.retain(|key, value| match (key.as_str(), value) {
+        ("required" | "enum" | "type", Json::Array(all)) => {
+            let mut seen = HashSet::new();
+            all.retain(|one| seen.insert(one.to_string()));
+            key != "required" || !all.is_empty()
+        }
+        ("examples", value) => value.as_array().is_some(),
+        ("$comment", _) => false,
+        _ => true,
+    });
+    for (key, value) in object {
+        match (key.as_str(), value) {
+            ("const" | "enum" | "default" | "examples", _) => {}
+            ("pattern", Json::String(text)) => *text = pattern(text),
+            ("patternProperties", Json::Object(all)) => {
+                *all = all.drain(..).map(|(name, part)| (pattern(&name), part)).collect();
+                all.values_mut().for_each(|part| rewrite(part, draft));
+            }
+            (
+                "properties" | "definitions" | "$defs" | "dependencies" | "dependentSchemas"
+                | "dependentRequired",
+                Json::Object(all),
+            ) => all.values_mut().for_each(|part| rewrite(part, draft)),
+            (_, value) => rewrite(value, draft),
+        }
+    }
+}
+
+/// Escapes a hyphen after a class in brackets, as in `[\w-.]`, which Java and browsers take literally.
+pub(super) fn pattern(text: &str) -> String {
+    let mut out = String::with_capacity(text.len());
+    let (mut characters, mut is_in_brackets) = (text.chars().peekable(), false);
+    while let Some(character) = characters.next() {
+        out.push(character);
+        match character {
+            '[' | ']' => is_in_brackets = character == '[',
+            '\\' => {
+                let escaped = characters.next();
+                out.extend(escaped);
+                let is_class = escaped.is_some_and(|letter| "wWdDsS".contains(letter));
+                if is_in_brackets && is_class && characters.peek() == Some(&'-') {
+                    out.push('\\');
+                }
+            }
+            _ => {}
+        }
+    }
+    out
+}

@@ -1,0 +1,88 @@
+//! Which schemas are accepted, their stored text, and the validation of records.
+
+use super::{Document, Validator};
+use crate::exact::Json;
+
+const DRAFT_4: &str = r#""$schema":"http://json-schema.org/draft-04/schema#""#;
+
+fn check(schema: &str, references: &[(&str, &str)], record: &str) -> Result<(), String> {
+    let validator = Validator::of(&Document::parse(schema, references, true).unwrap()).unwrap();
+    validator.check(&Json::parse(record.as_bytes(), 10).unwrap()).map_err(|error| error.to_string())
+}
+
+#[test]
+fn the_stored_text_has_every_digit() {
+    for (number, stored) in [
+        ("99999999999999999999.99", "99999999999999999999.99"),
+        ("-1.50", "-1.50"),
+        ("1e20", "1E+20"),
+        ("12.5e-1", "1.25"),
+        ("0.000001", "0.000001"),
+        ("0.00000012", "1.2E-7"),
+        ("-0.0", "0.0"),
+        ("1e400", "1E+400"),
+    ] {
+        let schema = |number| format!(r#"{{"maximum":{number}}}"#);
+        assert_eq!(Document::parse(&schema(number), &[], true).unwrap().canonical(), schema(stored));
+    }
+}
+
+#[test]
+fn numbers_are_validated_with_all_their_digits() {
+    for (schema, valid, invalid) in [
+        (r#"{"maximum":99999999999999999999.99}"#, "99999999999999999999.990", "99999999999999999999.991"),
+        (r#"{"exclusiveMinimum":0}"#, "1e-400", "-0.0"),
+        (r#"{"multipleOf":0.01}"#, "123456789012345678.90", "123456789012345678.901"),
+        (r#"{"type":"integer"}"#, "1e400", "1.0000000000000000001"),
+        (r#"{"type":["integer","null"]}"#, "2.0", "1.0000000000000000001"),
+        (r#"{"enum":["a",[0.1]]}"#, "[1e-1]", "[0.10000000000000000001]"),
+        (r#"{"const":{"a":1,"b":2}}"#, r#"{"b":2.0,"a":1}"#, r#"{"a":1}"#),
+        (r#"{"uniqueItems":true}"#, "[0.1,0.10000000000000000001]", "[1,1.0]"),
+        (&format!(r#"{{{DRAFT_4},"maximum":5,"exclusiveMaximum":true}}"#), "4.99999999999999999999", "5"),
+        (r#"{"properties":{"maximum":{"minimum":1}}}"#, r#"{"maximum":1}"#, r#"{"maximum":0}"#),
+        (
+            r##"{"items":{"$ref":"#/definitions/a","maximum":1},"definitions":{"a":{"maximum":2}}}"##,
+            "[2]",
+            "[3]",
+        ),
+    ] {
+        assert_eq!(check(schema, &[], valid), Ok(()), "{schema}");
+        assert!(check(schema, &[], invalid).is_err(), "{schema}");
+    }
+    let said = check(r#"{"properties":{"a":{"items":{"maximum":1.50}}}}"#, &[], r#"{"a":[1,1.51]}"#);
+    assert_eq!(said.unwrap_err(), ".a[1]: 1.51 is greater than the maximum of 1.50");
+}
+
+#[test]
+fn schemas_that_other_registries_accept_validate_records() {
+    let other = [("other.json", r#"{"type":"string"}"#)];
+    for (schema, valid, invalid) in [
+        (r#"{"pattern":"^[\\w-.]+$"}"#, r#""a-b.c""#, r#""a b""#),
+        (&format!(r#"{{{DRAFT_4},"type":"object","required":[]}}"#), "{}", "1"),
+        (r#"{"required":["a","a"],"examples":{}}"#, r#"{"a":1}"#, "{}"),
+        (r#"{"$schema":"https://example.org/own","enum":["a","a"]}"#, r#""a""#, r#""b""#),
+        (r##"{"items":{"$ref":"#/$defs/a%20b"},"definitions":{"a b":{"type":"null"}}}"##, "[null]", "[1]"),
+        (r#"{"items":{"$ref":"./other.json"}}"#, r#"["a"]"#, "[1]"),
+        (r#"{"$id":"https://example.org/a/own.json","items":{"$ref":"other.json"}}"#, r#"["a"]"#, "[1]"),
+    ] {
+        assert_eq!(check(schema, &other, valid), Ok(()), "{schema}");
+        assert!(check(schema, &other, invalid).is_err(), "{schema}");
+    }
+}
+
+#[test]
+fn a_malformed_keyword_is_refused_with_its_place() {
+    for (schema, words) in [
+        (r#"{"type":"text"}"#, "/type"),
+        (r#"{"properties":{"a":{"required":true}}}"#, "/properties/a/required"),
+        (r#"{"properties":{"a":[]}}"#, "/properties/a"),
+        (r#"{"if":{"properties":{"a":{"minLength":"1"}}}}"#, "/if/properties/a/minLength"),
+        (r#"{"multipleOf":0}"#, "other than 0"),
+        (r#"{"pattern":"("}"#, "regular expression"),
+        (r##"{"$ref":"#/definitions/a"}"##, "there is no schema"),
+    ] {
+        let said = Document::parse(schema, &[], true).unwrap_err().to_string();
+        assert!(said.contains(words), "{said}");
+        assert!(Document::parse(schema, &[], false).is_ok());
+    }
+}
