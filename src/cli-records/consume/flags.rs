@@ -122,5 +122,7 @@ pub(super) fn decoder(
 ) -> anyhow::Result<Option<Decoder>> {
     let found = asking.block_on(registry.resolved_or_advertised(connection, output))?;
     let registry = found.named().map(|_| found.registry(config)).transpose()?;
-    Ok(registry.map(|registry| Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())))
+    Ok(registry.map(|registry| {
+        Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())
+    }))
 }

@@ -154,7 +154,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // The printing thread fetches schemas between records, on this runtime.
     let asking = Runtime::new(1)?;
     if args.registry.named().is_some() || args.filters.has_conditions() {
-        printer.decoder = flags::decoder((&args.format, &args.filters), &args.registry, &args.connection, &config, &asking, output)?;
+        printer.decoder = flags::decoder(
+            (&args.format, &args.filters),
+            &args.registry,
+            &args.connection,
+            &config,
+            &asking,
+            output,
+        )?;
     }
     let group_id = args.group.clone().or_else(|| config.group.id.clone());
     let group = group_id.as_deref();

@@ -51,7 +51,14 @@ impl Printing<'_> {
         let mut printer = flags::printer(self.format, self.filters, self.count, output.is_terminal())?;
         let asking = Runtime::new(1)?;
         if self.is_for_people || self.registry.named().is_some() || self.filters.has_conditions() {
-            printer.decoder = flags::decoder((self.format, self.filters), self.registry, self.connection, &config, &asking, output)?;
+            printer.decoder = flags::decoder(
+                (self.format, self.filters),
+                self.registry,
+                self.connection,
+                &config,
+                &asking,
+                output,
+            )?;
         }
         let mut single = RecordPrinter { is_lenient: self.is_for_people, ..RecordPrinter::new(&mut printer) };
         let outcome = Reader::run(self.connection, config, output, |reader| work(reader, &mut single));
