@@ -50,9 +50,13 @@ pub(super) fn add_users(
     add("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512");
     add(INTER_BROKER_MECHANISM, NODE_MECHANISM);
     add(CLASS, STANDARD_AUTHORIZER);
-    let users: Vec<String> = users.iter().map(|user| format!("User:{user}")).collect();
-    add(SUPER_USERS, &users.join(";"));
-    if has_bootstrap_certificates && let Some(all) = fixed.get_mut(SUPER_USERS) {
+    let all = fixed.entry(SUPER_USERS.to_owned()).or_default();
+    for user in users.iter().map(|user| format!("User:{user}")) {
+        if !all.split(';').any(|known| known.trim() == user) {
+            *all = if all.is_empty() { user } else { format!("{all};{user}") };
+        }
+    }
+    if has_bootstrap_certificates {
         // Nodes authenticate with SCRAM to brokers, and with their certificate to controllers.
         *all = format!("{all};User:{NODE_USER};User:CN={NODE_USER}");
     }
@@ -133,9 +137,9 @@ mod tests {
         assert_eq!(config.sasl.keys().collect::<Vec<_>>(), ["SASL_PLAINTEXT", "UNIX"]);
         assert_eq!(config.authorizer.as_ref().unwrap().super_users, ["User:anna", "User:bert"]);
         assert!(!config.lacks_inter_broker_credentials(), "one that is alone calls nobody");
-        let said = vec![("super.users".to_owned(), "User:root".to_owned())];
+        let said = vec![("super.users".to_owned(), "User:root; User:bert".to_owned())];
         let config = load(Layers { users, flags: said, ..Layers::default() });
-        assert_eq!(config.authorizer.unwrap().super_users, ["User:root"]);
+        assert_eq!(config.authorizer.unwrap().super_users, ["User:root", "User:bert", "User:anna"]);
     }
 
     #[test]

@@ -24,6 +24,7 @@ pub use bootstrap::certificates::{BootstrapCertificates, BootstrapCertificatesEr
 pub use bootstrap::client_files::{
     ClientCertificate, ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls,
 };
+pub use bootstrap::secret::{PasswordSecrets, SecretError};
 pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
 pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};
 pub use error::{StartError, StopError};

@@ -35,7 +35,8 @@ use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
-    ClientCertificate, ClientEndpoints, ClientFiles, NodeOptions, Ready, RunningNode, StopError,
+    ClientCertificate, ClientEndpoints, ClientFiles, NodeOptions, PasswordSecrets, Ready, RunningNode,
+    StopError,
 };
 use klamm_storage::disk::return_large_allocations;
 use klamm_types::{TopicName, parse_duration};
@@ -262,8 +263,8 @@ fn prepare(
     if users.is_empty() {
         return Ok((config, Startup { tls, folder, listeners, ..Startup::default() }));
     }
-    let secret = tls.as_ref().map(BootstrapCertificates::secret).transpose()?;
-    let users = BootstrapUsers::new(users, &folder, secret);
+    let secrets = tls.as_ref().map(|tls| tls.secrets(&config)).transpose()?;
+    let users = BootstrapUsers::new(users, &folder, &secrets.unwrap_or_else(PasswordSecrets::random));
     let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
     Ok((config, Startup { tls, users: Some(users), folder, listeners, ..Startup::default() }))
 }

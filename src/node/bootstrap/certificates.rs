@@ -4,6 +4,7 @@
 //! ```text
 //! DIR/                      that of --tls=DIR, else the first log directory
 //!   authority.pem           the authority, with its key: other nodes need a copy before they start
+//!   cluster.secret          the source of generated passwords: other nodes need a copy, too
 //!   ca.pem                  its certificate, which clients trust
 //!   client.pem              a client key and certificate, if a listener requires one
 //! LOG DIRECTORY/
@@ -19,14 +20,14 @@ use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
-use klamm_security::Secret;
 use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
 use tracing::warn;
 
 use super::client_files::{ClientCertificate, ClientTls};
-use super::files::{replace, write};
+use super::files::{create_once, replace};
+use super::secret::{self, AUTHORITY_HEAD, PasswordSecrets, SecretError};
 use crate::start::host_name;
 
 /// The subject of the client certificate. It is granted no permissions.
@@ -44,6 +45,8 @@ pub enum BootstrapCertificatesError {
     File { path: PathBuf, error: io::Error },
     #[error(transparent)]
     Tls(#[from] TlsError),
+    #[error(transparent)]
+    Secret(#[from] SecretError),
 }
 
 fn at(path: &Path) -> impl Fn(io::Error) -> BootstrapCertificatesError + '_ {
@@ -82,7 +85,7 @@ impl BootstrapCertificates {
         if config.quorum.is_some() && is_for_this_node && !self.folder.join("authority.pem").exists() {
             warn!(
                 "this node is creating its own certificate authority in {}, and the other nodes will not trust it: give \
-                each node '--tls=DIR' with the same DIR, or a copy of authority.pem before its first start",
+                each node '--tls=DIR' with the same DIR, or a copy of authority.pem and cluster.secret before its first start",
                 self.folder.display()
             );
         }
@@ -131,11 +134,10 @@ impl BootstrapCertificates {
         Ok(path)
     }
 
-    /// A secret shared by the nodes that have the authority's key.
-    pub fn secret(&self) -> Result<Secret, BootstrapCertificatesError> {
-        let text = self.authority_text(SystemClock::new().now_ms())?;
-        // A copy may have different line endings.
-        Ok(Secret::new(text.split_whitespace().collect::<String>()))
+    /// What the generated passwords of a node with `config` are derived from.
+    pub fn secrets(&self, config: &BrokerConfig) -> Result<PasswordSecrets, BootstrapCertificatesError> {
+        let authority = self.authority_text(SystemClock::new().now_ms())?;
+        Ok(PasswordSecrets::read(&self.folder, &authority, config.lacks_inter_broker_credentials())?)
     }
 
     /// Reads `authority.pem`, and creates it if it is missing. If several nodes race to create it, the first one wins.
@@ -143,15 +145,11 @@ impl BootstrapCertificates {
         let path = self.folder.join("authority.pem");
         fs::create_dir_all(&self.folder).map_err(at(&self.folder))?;
         if !path.exists() {
+            // The secret comes first, so that a node which finds the authority finds both.
+            let secret = self.folder.join(secret::FILE);
+            secret::create(&secret).map_err(at(&secret))?;
             let (_, text) = Authority::generate(now_ms)?;
-            let draft = self.folder.join(format!(".authority.{}", std::process::id()));
-            write(&draft, &text, 0o600).map_err(at(&draft))?;
-            let linked = fs::hard_link(&draft, &path);
-            fs::remove_file(&draft).map_err(at(&draft))?;
-            match linked {
-                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(at(&path)(error)),
-                _ => {}
-            }
+            create_once(&path, &format!("{AUTHORITY_HEAD}{text}")).map_err(at(&path))?;
         }
         fs::read_to_string(&path).map_err(at(&path))
     }

@@ -8,7 +8,7 @@ use std::path::Path;
 use klamm_storage::disk::open_keeping_owner;
 
 /// Creates a file that has `mode` before its first byte is written.
-pub(super) fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).truncate(true).mode(mode);
     let mut file = open_keeping_owner(options, path)?;
@@ -22,4 +22,13 @@ pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let draft = path.with_extension(format!("{}.new", std::process::id()));
     write(&draft, text, mode)?;
     fs::rename(&draft, path)
+}
+
+/// Creates a secret file atomically, unless it exists. If several processes race, the first one wins.
+pub(super) fn create_once(path: &Path, text: &str) -> io::Result<()> {
+    let draft = path.with_extension(format!("{}.new", std::process::id()));
+    write(&draft, text, 0o600)?;
+    let linked = fs::hard_link(&draft, path);
+    fs::remove_file(&draft)?;
+    linked.or_else(|error| if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })
 }

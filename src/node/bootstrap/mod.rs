@@ -4,5 +4,6 @@
 pub(crate) mod certificates;
 pub(crate) mod client_files;
 mod files;
+pub(crate) mod secret;
 pub(crate) mod topics;
 pub(crate) mod users;

@@ -1,12 +1,13 @@
 //! Bootstrap users (`klamm serve --user`): super users that authenticate with SCRAM. Missing ones are created, and
 //! their credentials are written to client properties files.
 //!
-//! A password is the given one, else the one in the user's file, else a generated one. Nodes that share a certificate
-//! authority derive the same passwords from it, so they need no coordination.
+//! A password is the given one, else the one in the user's file, else a generated one. Nodes that share a secret
+//! derive the same passwords from it, so they need no coordination.
 
 use std::path::Path;
 
 use klamm_config::NODE_USER;
+use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialUpsertion,
@@ -19,6 +20,7 @@ use thiserror::Error;
 use tracing::{info, warn};
 
 use super::client_files::{ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls};
+use super::secret::PasswordSecrets;
 use crate::running::RunningNode;
 
 #[derive(Debug, Clone)]
@@ -39,6 +41,8 @@ struct ResolvedUser {
     login: ClientLogin,
     /// The password was given explicitly, so it replaces the stored credential.
     is_given: bool,
+    /// What an earlier version derived from the certificate authority.
+    legacy_password: Option<Secret>,
     /// The stored credential is for a different password.
     is_outdated: bool,
     files: ClientFiles,
@@ -52,11 +56,9 @@ pub struct BootstrapUserError {
 }
 
 impl BootstrapUsers {
-    /// The users' files are in `folder`. `secret` is shared by the nodes of a cluster; a standalone node needs none.
+    /// The users' files are in `folder`.
     #[must_use]
-    pub fn new(requested: Vec<BootstrapUser>, folder: &Path, secret: Option<Secret>) -> Self {
-        let secret = secret
-            .unwrap_or_else(|| Secret::new(random::bytes::<32>().map(|byte| format!("{byte:02x}")).concat()));
+    pub fn new(requested: Vec<BootstrapUser>, folder: &Path, secrets: &PasswordSecrets) -> Self {
         let known: Vec<ClientLogin> = (requested.iter())
             .flat_map(|user| [ClientFiles::of(folder, None), ClientFiles::of(folder, Some(&user.name))])
             .filter_map(|files| files.login())
@@ -64,11 +66,18 @@ impl BootstrapUsers {
         let users = requested.into_iter().enumerate().map(|(place, BootstrapUser { name, password })| {
             let is_given = password.is_some();
             let in_file = || Some(known.iter().find(|login| login.user == name)?.password.clone());
-            let password = password.or_else(in_file).unwrap_or_else(|| derive_password(&secret, &name));
+            let password = password.or_else(in_file).unwrap_or_else(|| secrets.password(&name));
             let files = ClientFiles::of(folder, (place > 0).then_some(name.as_str()));
-            ResolvedUser { login: ClientLogin { user: name, password }, is_given, is_outdated: false, files }
+            let legacy_password = secrets.legacy_password(&name);
+            ResolvedUser {
+                login: ClientLogin { user: name, password },
+                is_given,
+                legacy_password,
+                is_outdated: false,
+                files,
+            }
         });
-        Self { users: users.collect(), inter_broker_password: derive_password(&secret, NODE_USER) }
+        Self { users: users.collect(), inter_broker_password: secrets.password(NODE_USER) }
     }
 
     #[must_use]
@@ -82,16 +91,11 @@ impl BootstrapUsers {
         let mut has_changed = false;
         for user in &mut self.users {
             let image = core.image();
-            let credential = |hash: Hash| image.scram_credential(hash.id(), &user.login.user);
+            user.keep_legacy_password(&image);
             let ClientLogin { user: name, password } = &user.login;
-            let fits = |hash: Hash| {
-                credential(hash).is_some_and(|known| {
-                    let iterations = u32::try_from(known.iterations).unwrap_or(0);
-                    Credential::new(hash, password.reveal(), &known.salt, iterations).stored_key
-                        == *known.stored_key
-                })
-            };
-            let is_known = Hash::ALL.into_iter().any(|hash| credential(hash).is_some());
+            let fits = |hash| fits(&image, hash, name, password);
+            let is_known =
+                Hash::ALL.into_iter().any(|hash| image.scram_credential(hash.id(), name).is_some());
             // The mechanism that the files name.
             if fits(Hash::Sha512) {
                 continue;
@@ -139,8 +143,30 @@ impl BootstrapUsers {
     }
 }
 
-fn derive_password(secret: &Secret, user: &str) -> Secret {
-    secret.password_for(&format!("user {user}"))
+impl ResolvedUser {
+    /// Keeps a password that an earlier version generated, even if the user's file is gone, and warns of it.
+    fn keep_legacy_password(&mut self, image: &Image) {
+        let (name, Some(legacy)) = (&self.login.user, self.legacy_password.take()) else { return };
+        if !self.is_given && Hash::ALL.into_iter().any(|hash| fits(image, hash, name, &legacy)) {
+            self.login.password = legacy.clone();
+        }
+        if self.login.password == legacy {
+            warn!(
+                "the password of user {name} is derived from authority.pem: replace it with 'klamm users passwd {name} \
+                --generate --client-files {} -F {}'",
+                self.files.java.parent().unwrap_or(Path::new(".")).display(),
+                self.files.java.display()
+            );
+        }
+    }
+}
+
+/// Whether the stored credential is for this password.
+fn fits(image: &Image, hash: Hash, user: &str, password: &Secret) -> bool {
+    image.scram_credential(hash.id(), user).is_some_and(|known| {
+        let iterations = u32::try_from(known.iterations).unwrap_or(0);
+        Credential::new(hash, password.reveal(), &known.salt, iterations).stored_key == *known.stored_key
+    })
 }
 
 /// One request per mechanism, because a request may name a user only once.

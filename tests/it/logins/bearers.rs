@@ -21,11 +21,11 @@ use super::{by, token};
 use crate::harness::name_of;
 
 /// Somebody who signs tokens.
-struct Issuer(EcdsaKeyPair);
+pub struct Issuer(EcdsaKeyPair);
 
 impl Issuer {
     /// With a new key, whose public half stands in `file` from now on.
-    fn new(file: &Path, id: &str) -> Self {
+    pub fn new(file: &Path, id: &str) -> Self {
         let random = SystemRandom::new();
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
         let key = EcdsaKeyPair::from_pkcs8(&ES256, pkcs8.as_ref(), &random).unwrap();
@@ -37,11 +37,17 @@ impl Issuer {
     }
 
     fn token(&self, id: &str, claims: &Value) -> Login {
+        Login::By(ClientCredentials::Bearer {
+            token: Secret::new(self.sign(id, claims)),
+            extensions: Vec::new(),
+        })
+    }
+
+    pub fn sign(&self, id: &str, claims: &Value) -> String {
         let header = json!({ "alg": "ES256", "kid": id });
         let said = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let signature = self.0.sign(&SystemRandom::new(), said.as_bytes()).unwrap();
-        let token = Secret::new(format!("{said}.{}", URL_SAFE_NO_PAD.encode(signature)));
-        Login::By(ClientCredentials::Bearer { token, extensions: Vec::new() })
+        format!("{said}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 }
 

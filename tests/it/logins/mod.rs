@@ -1,10 +1,11 @@
 //! Logins over real sockets: who is let in, what is refused and how, and what may be said before.
 
-mod bearers;
+pub mod bearers;
 mod commands;
-mod door;
+pub mod door;
 mod nodes;
 mod own_users;
+mod secrets;
 mod sessions;
 mod tokens;
 mod users;

@@ -1,0 +1,105 @@
+//! The secret from which the nodes of a cluster derive the same passwords: `cluster.secret`, beside `authority.pem`.
+//!
+//! Earlier versions derived the passwords from `authority.pem` itself. A cluster with such an authority goes on doing so until
+//! it is given a secret, so that its nodes agree during a rolling upgrade. An authority that was created together with a
+//! secret says so in its first line, and is never used for passwords.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use klamm_security::Secret;
+use klamm_types::random;
+use thiserror::Error;
+use tracing::warn;
+
+use super::files::create_once;
+
+pub(super) const FILE: &str = "cluster.secret";
+/// The first line of an authority that has a secret.
+pub(super) const AUTHORITY_HEAD: &str = "# Copy cluster.secret together with this file.\n";
+const LENGTH_MIN: usize = 32;
+
+#[derive(Debug, Error)]
+pub enum SecretError {
+    #[error("{}: {error}", .path.display())]
+    File { path: PathBuf, error: io::Error },
+    #[error(
+        "{0} has fewer than {LENGTH_MIN} characters: write random ones with 'head -c 32 /dev/urandom | base64'"
+    )]
+    TooShort(String),
+    #[error(
+        "{0} is missing, so this node cannot authenticate to the others: copy it from the node that created authority.pem"
+    )]
+    Missing(String),
+}
+
+/// What generated passwords are derived from.
+#[derive(Debug)]
+pub struct PasswordSecrets {
+    current: Secret,
+    /// The authority, if an earlier version may have derived passwords from it.
+    legacy: Option<Secret>,
+}
+
+impl PasswordSecrets {
+    /// For a node that shares its passwords with no other.
+    #[must_use]
+    pub fn random() -> Self {
+        Self { current: random_secret(), legacy: None }
+    }
+
+    /// Reads the secret in `folder`. `is_shared`: this node authenticates to others with a derived password.
+    pub(super) fn read(folder: &Path, authority: &str, is_shared: bool) -> Result<Self, SecretError> {
+        let path = folder.join(FILE);
+        let legacy =
+            (!authority.starts_with(AUTHORITY_HEAD.trim_end())).then(|| without_white_space(authority));
+        let current = match (fs::read_to_string(&path), &legacy) {
+            (Ok(text), _) => without_white_space(&text),
+            (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
+                return Err(SecretError::File { path, error });
+            }
+            _ if !is_shared => random_secret(),
+            (_, None) => return Err(SecretError::Missing(path.display().to_string())),
+            (_, Some(legacy)) => {
+                warn!(
+                    "the password between nodes is derived from authority.pem: to replace it, stop all nodes and give each \
+                    the same {}, made with 'head -c 32 /dev/urandom | base64'",
+                    path.display()
+                );
+                legacy.clone()
+            }
+        };
+        if current.reveal().len() < LENGTH_MIN {
+            return Err(SecretError::TooShort(path.display().to_string()));
+        }
+        Ok(Self { current, legacy })
+    }
+
+    pub(super) fn password(&self, user: &str) -> Secret {
+        derive(&self.current, user)
+    }
+
+    /// The password that an earlier version generated for the user.
+    pub(super) fn legacy_password(&self, user: &str) -> Option<Secret> {
+        self.legacy.as_ref().map(|secret| derive(secret, user))
+    }
+}
+
+/// Creates the secret at `path`, unless there is one.
+pub(super) fn create(path: &Path) -> io::Result<()> {
+    create_once(path, &format!("{}\n", random_secret().reveal()))
+}
+
+fn derive(secret: &Secret, user: &str) -> Secret {
+    secret.password_for(&format!("user {user}"))
+}
+
+fn random_secret() -> Secret {
+    Secret::new(random::bytes::<32>().map(|byte| format!("{byte:02x}")).concat())
+}
+
+/// A copy of a file may have different line endings.
+fn without_white_space(text: &str) -> Secret {
+    Secret::new(text.split_whitespace().collect::<String>())
+}
