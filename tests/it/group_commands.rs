@@ -360,3 +360,17 @@ fn a_group_is_moved_in_a_directory_without_a_server() {
     let listed = on_node(&["groups", "list", "--type", "simple", "--json"]).json();
     assert_eq!(listed[0]["group"], "g");
 }
+
+#[test]
+fn a_transaction_marker_behind_the_last_record_is_no_lag() {
+    let broker = serving();
+    let lines = broker.dir().join("lines");
+    std::fs::write(&lines, "a\nb\n").unwrap();
+    broker.ask(&["produce", "t", "-p", "0", "-X", "transactional.id=x", lines.to_str().unwrap()]).well();
+    assert_eq!(broker.ask(&["consume", "t", "-c", "2"]).well(), "a\nb\n");
+    for (committed, code) in [("1", 4), ("2", 0)] {
+        broker.ask(&["groups", "reset", "g", "t:0", "--to", committed, "--execute"]).well();
+        let lag = ["groups", "lag", "g", "--fail-above", "0"];
+        assert_eq!([broker.ask(&lag).code, broker.read(&lag).code], [Some(code); 2], "at {committed}");
+    }
+}

@@ -64,6 +64,7 @@ mod quotas;
 mod random;
 mod random_message;
 mod reading;
+mod reassign_command;
 mod released;
 mod replication;
 mod retention;

@@ -12,7 +12,7 @@ use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, offsets_at, partition_error_message};
 use klamm_client::{
-    ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics,
+    ClientError, Cluster, Committed, CommittedOffsets, Group, Position, ShareOffsets, Topics, Unread,
 };
 use klamm_protocol::ErrorCode;
 use klamm_protocol::in_flight::InFlight;
@@ -317,7 +317,7 @@ impl Source {
         Ok((progress.collect(), failed || some_failed))
     }
 
-    /// Adds the time lag.
+    /// Adds the time lag. A partition with only transaction markers and aborted records left has no lag.
     pub(super) async fn add_ages(&self, progress: &mut [Progress], now_ms: i64) {
         let positions: Vec<Option<Position>> = progress.iter().map(position_of).collect();
         let known: Vec<Position> = positions.iter().flatten().cloned().collect();
@@ -328,6 +328,9 @@ impl Source {
         let mut unread = unread.into_iter();
         for (one, position) in progress.iter_mut().zip(positions) {
             let unread = position.and_then(|_| unread.next());
+            if unread == Some(Unread::Nothing) {
+                one.lag = one.lag.and(Some(0));
+            }
             one.age = Some(match &unread {
                 Some(unread) => unread.age(now_ms).map_err(str::to_owned),
                 None => Err("the partition does not exist".to_owned()),

@@ -89,7 +89,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         if args.execute && !args.preserve_throttles {
             let targets: Targets =
                 in_progress.iter().map(|(partition, one)| (partition.clone(), one.before())).collect();
-            remove_throttle(&cluster, &targets, output).await?;
+            remove_throttle(&cluster, &targets, false, output).await?;
         }
         if !args.execute {
             output.info("nothing was changed; add --execute to apply it");

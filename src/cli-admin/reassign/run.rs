@@ -110,6 +110,8 @@ async fn execute(
     if let (Some(rate), false) = (args.throttle, moving.is_empty()) {
         throttle::set(cluster, rate, &moving, output).await?;
     }
+    // A failure to read the throttle is reported when it is removed.
+    let is_throttled = throttle::is_set(cluster, &targets.keys().cloned().collect()).await.unwrap_or(false);
     let to_begin: Vec<&TopicPartition> =
         targets.keys().filter(|partition| states[*partition] == State::NotStarted).collect();
     let rejected =
@@ -129,7 +131,7 @@ async fn execute(
     }
     failed |= exit != Exit::Done;
     if !args.preserve_throttles {
-        remove_throttle(cluster, &targets, output).await?;
+        remove_throttle(cluster, &targets, is_throttled, output).await?;
     }
     Ok(Exit::failed_if(failed))
 }
@@ -287,12 +289,13 @@ pub(super) async fn alter<'a>(
 pub(super) async fn remove_throttle(
     cluster: &Cluster,
     targets: &Targets,
+    was_set: bool,
     output: &mut Output,
 ) -> Result<(), ClientError> {
     let partitions: BTreeSet<TopicPartition> = targets.keys().cloned().collect();
     let mut others: BTreeSet<TopicPartition> = ongoing(cluster).await?.into_keys().collect();
     others.retain(|partition| !partitions.contains(partition));
-    match throttle::clear(cluster, &partitions, &others).await? {
+    match throttle::clear(cluster, &partitions, &others, was_set).await? {
         Cleared::Nothing => return Ok(()),
         Cleared::Replicas => {
             output.info(

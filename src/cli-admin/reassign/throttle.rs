@@ -10,6 +10,7 @@ use std::str::FromStr;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries;
 use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_protocol::messages::incremental_alter_configs_request::{
@@ -90,6 +91,10 @@ impl Throttles {
             topics.into_iter().map(|topic| resource(TOPIC_RESOURCE, topic, &REPLICAS)).collect();
         if !resources.is_empty() {
             for result in queries::configs(cluster, None, resources, false).await? {
+                // A deleted topic has no throttled replicas.
+                if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
+                    continue;
+                }
                 let values = values(&result, &REPLICAS, DYNAMIC_TOPIC_CONFIG)?;
                 let lists = values.map(|value| entries(value.as_deref().unwrap_or_default()));
                 throttles.replicas.insert(result.resource_name.to_string(), lists);
@@ -199,6 +204,15 @@ pub(super) async fn set(
     Ok(())
 }
 
+/// Whether any of `partitions` is throttled.
+pub(super) async fn is_set(
+    cluster: &Cluster,
+    partitions: &BTreeSet<TopicPartition>,
+) -> Result<bool, ClientError> {
+    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.topic.to_string()).collect();
+    Ok(Throttles::read(cluster, [], &topics).await?.has_any(partitions))
+}
+
 /// What [`clear`] removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cleared {
@@ -209,17 +223,20 @@ pub(super) enum Cleared {
     All,
 }
 
-/// Removes the throttle of `partitions`, and the brokers' rates unless any of `others` is throttled.
+/// Removes the throttle of `partitions`, and the brokers' rates unless any of `others` is throttled. `was_set`: whether
+/// `partitions` were throttled when the command began to wait.
 pub(super) async fn clear(
     cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,
     others: &BTreeSet<TopicPartition>,
+    was_set: bool,
 ) -> Result<Cleared, ClientError> {
     let of_all = partitions.iter().chain(others);
     let named: BTreeSet<String> = of_all.map(|partition| partition.topic.to_string()).collect();
     let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.topic.to_string()).collect();
     let lists = Throttles::read(cluster, [], &named).await?;
-    if !lists.has_any(partitions) {
+    // The entries disappear if their topic is deleted, but the rates do not.
+    if !lists.has_any(partitions) && !was_set {
         return Ok(Cleared::Nothing);
     }
     let limits_others = lists.has_any(others);

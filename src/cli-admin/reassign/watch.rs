@@ -155,6 +155,9 @@ impl<'a> Watch<'a> {
                 }
                 None if snapshot.replicas(&partition) == waiting.target => self.done(&partition, output)?,
                 None if waiting.lost < LOST_MAX => waiting.lost += 1,
+                None if snapshot.partition(&partition).is_none() => {
+                    self.fail(&partition, "its topic was deleted", output)?;
+                }
                 None => {
                     let there = snapshot.replicas(&partition);
                     let why = format!(
