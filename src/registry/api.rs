@@ -9,7 +9,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
 use klamm_client::Cluster;
-use klamm_net::http::server::{BodyError, Handler, HttpLimits, HttpPeer, HttpServer, read_body};
+use klamm_net::http::server::{BodyError, BodyReader, Handler, HttpLimits, HttpPeer, HttpServer};
 use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{TlsClient, TlsServer};
 use klamm_schemas::registry::{ApiError, Decision, Method, Request};
@@ -27,10 +27,13 @@ use super::{RegistryError, WriteFailure};
 const BODY_BYTES_MAX: usize = 16 << 20;
 /// Above the size of a record, because white space is removed before a schema is stored.
 const SCHEMA_BYTES_MAX: usize = 4 << 20;
-const BODY_TIMEOUT: Duration = Duration::from_secs(60);
+/// All bodies of the process share one memory budget.
+static BODIES: std::sync::LazyLock<BodyReader> =
+    std::sync::LazyLock::new(|| BodyReader::new(BODY_BYTES_MAX, 64 << 20, Duration::from_secs(60)));
 const LIMITS: HttpLimits = HttpLimits {
     connections_max: 4_000,
-    head_bytes_max: 408 << 10,
+    // Room for the largest bearer token.
+    head_bytes_max: 72 << 10,
     head_timeout: Duration::from_secs(60),
     single_request_timeout: None,
 };
@@ -249,7 +252,7 @@ impl Api {
             is_forwarded: head.headers.contains_key(FORWARDED),
         };
         self.authorize(&incoming, peer).await?;
-        let body = read_body(body, BODY_BYTES_MAX, BODY_TIMEOUT, &**self.cluster.clock()).await;
+        let body = BODIES.read(body, &**self.cluster.clock()).await;
         incoming.body = body.map_err(|error| match error {
             BodyError::TooLong => {
                 ApiError::new(413, format!("The body is longer than {BODY_BYTES_MAX} bytes"))

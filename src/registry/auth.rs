@@ -10,7 +10,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_client::{Bootstrap, ClientConfig, ClientError, Cluster, Connection, ConnectionError};
 use klamm_net::http::server::HttpPeer;
+use klamm_net::outgoing::Login;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_security::Secret;
+use klamm_security::client::ClientCredentials;
 use klamm_types::{Boxed, Clock};
 use parking_lot::Mutex;
 use ring::digest::{SHA256, digest};
@@ -18,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 /// A changed password or ACL takes effect after this time at the latest.
-const CACHE_TTL: Duration = Duration::from_secs(60);
+const CACHE_TTL: Duration = Duration::from_secs(1);
 const CACHE_ENTRIES_MAX: usize = 10_000;
 /// Each check takes a connection to a broker.
 const CONCURRENT_CHECKS_MAX: usize = 64;
@@ -94,7 +97,7 @@ pub trait Authenticator: Send + Sync {
     fn check<'a>(&'a self, credentials: &'a Credentials) -> Boxed<'a, AuthResult>;
 }
 
-/// Checks a name and password by connecting to the cluster with them.
+/// Checks a name and password, or a bearer token, by connecting to the cluster with them.
 pub struct ClusterAuthenticator {
     /// The registry's own settings, which supply TLS and the SASL mechanism.
     pub config: ClientConfig,
@@ -103,10 +106,18 @@ pub struct ClusterAuthenticator {
 }
 
 impl ClusterAuthenticator {
-    async fn connect_as(&self, user: &str, password: &str) -> Result<Option<Permissions>, ClientError> {
+    async fn connect_as(&self, header: &AuthorizationHeader) -> Result<Option<Permissions>, ClientError> {
         let mut config = self.config.clone();
-        if config.set_credentials(user, password).is_err() {
-            return Ok(None);
+        match header {
+            AuthorizationHeader::Basic { user, password } => {
+                if config.set_credentials(user, password).is_err() {
+                    return Ok(None);
+                }
+            }
+            AuthorizationHeader::Bearer(token) => {
+                let bearer = ClientCredentials::Bearer { token: Secret::new(token), extensions: Vec::new() };
+                config.client.login = Some(Arc::new(Login::By(bearer)));
+            }
         }
         let cluster = match Cluster::connect(self.bootstrap.clone(), config.client).await {
             Err(ClientError::Connection(ConnectionError::Login { .. })) => return Ok(None),
@@ -119,10 +130,8 @@ impl ClusterAuthenticator {
 impl Authenticator for ClusterAuthenticator {
     fn check<'a>(&'a self, credentials: &'a Credentials) -> Boxed<'a, AuthResult> {
         Box::pin(async move {
-            let Some(AuthorizationHeader::Basic { user, password }) = &credentials.header else {
-                return Ok(None);
-            };
-            self.connect_as(user, password).await.map_err(|error| error.to_string())
+            let Some(header) = &credentials.header else { return Ok(None) };
+            self.connect_as(header).await.map_err(|error| error.to_string())
         })
     }
 }

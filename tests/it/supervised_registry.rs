@@ -20,22 +20,23 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::ports::closed_port;
+use crate::quorum_nodes::nodes::eventually;
 use crate::serving::{Said, klamm, run};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const VALIDATED: &str = "t:1,confluent.value.schema.validation=true";
 
 /// A broker with a registry, in a process group of its own.
-struct Broker {
+pub struct Broker {
     process: Child,
     stdout: Lines<BufReader<std::process::ChildStdout>>,
     log: Lines<BufReader<ChildStderr>>,
     address: String,
-    url: String,
+    pub url: String,
 }
 
 impl Broker {
-    fn start(dir: &Path, arguments: &[&str]) -> Self {
+    pub fn start(dir: &Path, arguments: &[&str]) -> Self {
         Self::spawn(klamm(), dir, &[&["--listen", "127.0.0.1:0"], arguments].concat()).ready()
     }
 
@@ -62,7 +63,7 @@ impl Broker {
         Pid::from_raw(self.process.id().cast_signed())
     }
 
-    fn child(&self) -> Pid {
+    pub fn child(&self) -> Pid {
         let is_child = |pid: &i32| {
             let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
             status.contains(&format!("\nPPid:\t{}\n", self.pid()))
@@ -99,8 +100,8 @@ impl Broker {
         run(klamm().args(["produce", "t", "-b", &self.address]).stdin(file.reopen().unwrap()))
     }
 
-    fn client(&self) -> Client {
-        Client { url: self.url.parse().unwrap(), authorization: None, tls: None }
+    pub fn client(&self) -> Client {
+        Client::of(&self.url)
     }
 }
 
@@ -112,18 +113,22 @@ impl Drop for Broker {
 }
 
 #[derive(Clone)]
-struct Client {
+pub struct Client {
     url: Url,
-    authorization: Option<String>,
-    tls: Option<Arc<TlsClient>>,
+    pub authorization: Option<String>,
+    pub tls: Option<Arc<TlsClient>>,
 }
 
 impl Client {
-    fn as_user(&self, credentials: &str) -> Self {
+    pub fn of(url: &str) -> Self {
+        Self { url: url.parse().unwrap(), authorization: None, tls: None }
+    }
+
+    pub fn as_user(&self, credentials: &str) -> Self {
         Self { authorization: Some(format!("Basic {}", STANDARD.encode(credentials))), ..self.clone() }
     }
 
-    fn with_tls(&self, authority: &Path, identity: Option<String>) -> Self {
+    pub fn with_tls(&self, authority: &Path, identity: Option<String>) -> Self {
         let key_store = identity.map(|pem| Source::Text(Password::new(pem)));
         let key_store = key_store.map(|key| KeyStore {
             certificates: key.clone(),
@@ -145,7 +150,7 @@ impl Client {
         }
     }
 
-    async fn send(&self, method: &str, path: &str, body: &str) -> Option<(u16, Value)> {
+    pub async fn send(&self, method: &str, path: &str, body: &str) -> Option<(u16, Value)> {
         let fields: Vec<_> =
             self.authorization.iter().map(|value| ("Authorization", value.as_str())).collect();
         let request = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
@@ -162,7 +167,7 @@ impl Client {
     }
 
     /// The statuses of a read and of a change.
-    async fn statuses(&self) -> [u16; 2] {
+    pub async fn statuses(&self) -> [u16; 2] {
         [self.send("GET", "/subjects", "").await.unwrap().0, self.register("s", "int").await.0]
     }
 }
@@ -287,6 +292,11 @@ async fn the_registry_does_not_depend_on_a_users_password() {
         dir.path(),
         &["users", "passwd", "anna", "--password-file", second.path().to_str().unwrap()],
     );
+    let client = broker.client().as_user("anna:first");
+    eventually("the old password is refused", || async {
+        (client.statuses().await == [401, 401]).then_some(())
+    })
+    .await;
     drop(broker);
     let broker = Broker::start(dir.path(), &["--user", "anna"]);
     assert_eq!(broker.client().as_user("anna:first").statuses().await, [401, 401]);
@@ -385,10 +395,7 @@ async fn the_registries_of_a_secured_cluster_share_their_schemas() {
         // The first election may still be in progress.
         let registered =
             || async { Some(client.register(name, name).await).filter(|(status, _)| *status != 500) };
-        assert_eq!(
-            crate::quorum_nodes::nodes::eventually("a registration", registered).await,
-            (200, json!(id))
-        );
+        assert_eq!(eventually("a registration", registered).await, (200, json!(id)));
         assert_eq!(client.send("GET", &format!("/schemas/ids/{id}"), "").await.unwrap().0, 200);
     }
 }

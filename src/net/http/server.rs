@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited};
+use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -21,6 +21,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
+pub use super::body::{BodyError, BodyReader};
 use crate::listener::ACCEPT_BACKOFF;
 use crate::tls::TlsServer;
 
@@ -145,31 +146,6 @@ impl HttpServer {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub enum BodyError {
-    TooLong,
-    TimedOut,
-    Broken(String),
-}
-
-/// Reads a whole request body.
-pub async fn read_body(
-    body: Incoming,
-    bytes_max: usize,
-    timeout: Duration,
-    clock: &dyn Clock,
-) -> Result<Bytes, BodyError> {
-    tokio::select! {
-        biased;
-        collected = Limited::new(body, bytes_max).collect() => match collected {
-            Ok(collected) => Ok(collected.to_bytes()),
-            Err(error) if error.is::<LengthLimitError>() => Err(BodyError::TooLong),
-            Err(error) => Err(BodyError::Broken(error.to_string())),
-        },
-        () = clock.wait(timeout) => Err(BodyError::TimedOut),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::SocketAddr;
@@ -190,7 +166,8 @@ mod tests {
             _: HttpPeer,
         ) -> Boxed<'static, Response<Full<Bytes>>> {
             Box::pin(async {
-                let body = read_body(request.into_body(), 4, TIMEOUT, &*SystemClock::new()).await;
+                let body =
+                    BodyReader::new(4, 4, TIMEOUT).read(request.into_body(), &*SystemClock::new()).await;
                 Response::new(Full::from(format!("{body:?}")))
             })
         }
