@@ -21,6 +21,9 @@ use super::decision::{Context, Decision, DecisionResponse, Rejection, SETTINGS_B
 /// The first `metadata.version` with delegation token records: 3.6-IV2.
 const LEVEL_TOKENS: i16 = 14;
 
+/// The limit on the tokens that one user has requested, which needs no ACL, by their approximate memory.
+const REQUESTER_BYTES_MAX: usize = 16 << 20;
+
 /// The timestamp in error responses.
 const NO_TIME: i64 = -1;
 
@@ -117,7 +120,18 @@ fn new_token(
         token_id: token_id.into(),
         ..Default::default()
     };
+    let tokens = context.image().delegation_tokens().values().filter(|it| it.requester == token.requester);
+    if tokens.chain([&token]).map(size_bytes).sum::<usize>() > REQUESTER_BYTES_MAX {
+        let why =
+            format!("{} has requested too many delegation tokens: expire unused ones.", token.requester);
+        return Err(Rejection::new(ErrorCode::PolicyViolation, why));
+    }
     Ok((token, hmac))
+}
+
+fn size_bytes(token: &DelegationTokenRecord) -> usize {
+    let texts = token.renewers.iter().chain([&token.owner, &token.requester, &token.token_id]);
+    size_of_val(token) + texts.map(|text| size_of_val(text) + text.len()).sum::<usize>()
 }
 
 fn check_kind(principal_type: &str) -> Result<(), Rejection> {

@@ -1,8 +1,7 @@
 //! Authorizes the operations of one request against the ACLs of an image.
 //!
 //! The layers below a broker's handlers accept topic names, group ids and transactional ids as [`Authorized`] values.
-//! [`Authorization`] produces them from an ACL check; [`Authorized::by_broker`] bypasses the check, so each of its uses
-//! needs a reason.
+//! Only an [`Authorization`] produces them, and the default one denies everything.
 
 use core::net::{IpAddr, Ipv4Addr};
 use std::marker::PhantomData;
@@ -59,9 +58,17 @@ pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
     })
 }
 
-/// The authorization context of one request. Without an authorizer everything is authorized and checks are free.
+/// The authorization context of one request. The default denies everything.
 #[derive(Debug, Clone, Default)]
-pub struct Authorization(Option<Arc<Enforcement>>);
+pub struct Authorization(Policy);
+
+#[derive(Debug, Clone, Default)]
+enum Policy {
+    #[default]
+    DenyAll,
+    AllowAll,
+    Acls(Arc<Enforcement>),
+}
 
 #[derive(Debug)]
 struct Enforcement {
@@ -93,9 +100,7 @@ pub type AuthorizedGroup<'a> = Authorized<'a, named::Group>;
 pub type AuthorizedTransactionalId<'a> = Authorized<'a, named::TransactionalId>;
 
 impl<'a, K> Authorized<'a, K> {
-    /// Skips the ACL check: for the broker's own work, or for a caller already authorized on the cluster.
-    #[must_use]
-    pub const fn by_broker(name: &'a str) -> Self {
+    const fn new(name: &'a str) -> Self {
         Self { name, kind: PhantomData }
     }
 
@@ -147,8 +152,8 @@ impl From<AuthorizationError> for ErrorCode {
 }
 
 impl Authorization {
-    /// For the broker's own requests.
-    pub const ALL: Self = Self(None);
+    /// For the broker's own requests, and for all requests if no authorizer is configured.
+    pub const ALL: Self = Self(Policy::AllowAll);
 
     #[must_use]
     pub fn new(authorizer: &Arc<Authorizer>, acls: &Arc<AclIndex>, origin: &Origin) -> Self {
@@ -162,7 +167,12 @@ impl Authorization {
         } else {
             (Arc::clone(authorizer), acls)
         };
-        Self(Some(Arc::new(Enforcement { authorizer, acls: Arc::clone(acls), requester, api: origin.api })))
+        Self(Policy::Acls(Arc::new(Enforcement {
+            authorizer,
+            acls: Arc::clone(acls),
+            requester,
+            api: origin.api,
+        })))
     }
 
     /// Unrestricted, if the requester is authorized for ClusterAction as a broker is.
@@ -170,10 +180,16 @@ impl Authorization {
         self.cluster(Operation::ClusterAction).map(|()| Self::ALL)
     }
 
-    /// Whether an authorizer is configured.
+    /// Unrestricted, if the requester is authorized for `operation` on the cluster; otherwise unchanged.
+    #[must_use]
+    pub fn widened_by(&self, operation: Operation) -> Self {
+        if self.allows_on_cluster(operation) { Self::ALL } else { self.clone() }
+    }
+
+    /// Whether anything can be denied.
     #[must_use]
     pub fn is_enforced(&self) -> bool {
-        self.0.is_some()
+        !matches!(self.0, Policy::AllowAll)
     }
 
     /// Authorizes an operation on a topic that the request names.
@@ -192,8 +208,7 @@ impl Authorization {
         name: &'a str,
         partitions: usize,
     ) -> Result<AuthorizedTopic<'a>, AuthorizationError> {
-        self.authorize(operation, (ResourceType::Topic, name), partitions)
-            .map(|()| Authorized::by_broker(name))
+        self.authorize(operation, (ResourceType::Topic, name), partitions).map(|()| Authorized::new(name))
     }
 
     pub fn group<'a>(
@@ -201,7 +216,7 @@ impl Authorization {
         operation: Operation,
         id: &'a str,
     ) -> Result<AuthorizedGroup<'a>, AuthorizationError> {
-        self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Authorized::by_broker(id))
+        self.authorize(operation, (ResourceType::Group, id), 1).map(|()| Authorized::new(id))
     }
 
     /// Authorizes an operation on a config resource. All types except topics and groups are checked against the
@@ -219,7 +234,7 @@ impl Authorization {
         operation: Operation,
         id: &'a str,
     ) -> Result<AuthorizedTransactionalId<'a>, AuthorizationError> {
-        self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Authorized::by_broker(id))
+        self.authorize(operation, (ResourceType::TransactionalId, id), 1).map(|()| Authorized::new(id))
     }
 
     /// Authorizes an operation on the delegation tokens of `principal`.
@@ -245,14 +260,13 @@ impl Authorization {
 
     #[must_use]
     pub fn allows_any_topic(&self, operation: Operation) -> bool {
-        self.0.as_ref().is_none_or(|enforcement| {
-            enforcement.authorizer.allows_any(
-                &enforcement.acls,
-                &enforcement.requester,
-                operation,
-                ResourceType::Topic,
-            )
-        })
+        let Policy::Acls(enforcement) = &self.0 else { return !self.is_enforced() };
+        enforcement.authorizer.allows_any(
+            &enforcement.acls,
+            &enforcement.requester,
+            operation,
+            ResourceType::Topic,
+        )
     }
 
     /// The AuthorizedOperations bit field of a response.
@@ -274,7 +288,10 @@ impl Authorization {
         if self.is_authorized(operation, resource, references, Purpose::Enforce) {
             return Ok(());
         }
-        let principal = self.0.as_ref().map_or("", |enforcement| &enforcement.requester.principal).into();
+        let principal = match &self.0 {
+            Policy::Acls(enforcement) => enforcement.requester.principal.as_str().into(),
+            Policy::DenyAll | Policy::AllowAll => "The client".into(),
+        };
         Err(AuthorizationError { principal, operation, resource_type: resource.0 })
     }
 
@@ -285,7 +302,7 @@ impl Authorization {
         references: usize,
         purpose: Purpose,
     ) -> bool {
-        let Some(enforcement) = &self.0 else { return true };
+        let Policy::Acls(enforcement) = &self.0 else { return !self.is_enforced() };
         let rule =
             enforcement.authorizer.authorize(&enforcement.acls, &enforcement.requester, operation, resource);
         audit::log(
@@ -345,6 +362,17 @@ mod tests {
             authorization.allows_any_topic(Operation::Read)
                 && !authorization.allows_any_topic(Operation::Write)
         );
+    }
+
+    #[test]
+    fn the_default_denies_everything() {
+        let default = Authorization::default();
+        assert!(
+            default.topic(Operation::Describe, "a").is_err() && default.group(Operation::Read, "a").is_err()
+        );
+        assert!(default.as_broker().is_err() && !default.allows_any_topic(Operation::Write));
+        assert!(default.widened_by(Operation::Alter).cluster(Operation::Describe).is_err());
+        assert_eq!(default.operations(ResourceType::Topic, "a"), 0);
     }
 
     #[test]

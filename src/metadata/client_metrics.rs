@@ -110,6 +110,11 @@ impl RequestedMetrics {
         }
         wanted
     }
+
+    #[must_use]
+    pub fn includes(&self, name: &str) -> bool {
+        self.metrics.iter().any(|prefix| prefix == ALL_METRICS || name.starts_with(prefix))
+    }
 }
 
 impl Image {

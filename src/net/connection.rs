@@ -144,7 +144,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Closed> {
-        let begun = self.service.limits_time().then(processor_time);
+        let begun = self.service.limits_time(&self.session).then(processor_time);
         let served = self.poll_serve(context);
         if let Some(begun) = begun {
             self.service.spent(&self.session, processor_time().saturating_sub(begun));

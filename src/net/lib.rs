@@ -171,7 +171,7 @@ pub trait Service: Send + Sync + 'static {
     fn hang_up(&self, _: &mut Self::Session) {}
 
     /// Whether [`Service::spent`] must be called.
-    fn limits_time(&self) -> bool {
+    fn limits_time(&self, _: &Self::Session) -> bool {
         false
     }
 

@@ -16,6 +16,10 @@ use parking_lot::Mutex;
 
 /// Any session may evict one that was idle this long, and a larger session may evict one that is this old.
 pub const EVICTION_MS: i64 = 120_000;
+/// A session is not kept if its unknown and unauthorized partitions take more memory than this. Anyone can name those.
+const UNKNOWN_BYTES_MAX: usize = 64 << 10;
+/// The approximate memory of a partition in a session, without its topic name.
+const PARTITION_BYTES: usize = 256;
 const NO_SESSION: i32 = 0;
 const FIRST_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
@@ -208,8 +212,15 @@ impl SessionCache {
     ) -> Result<(i32, Vec<bool>), ErrorCode> {
         assert!(context.items.len() == outcomes.len(), "one outcome for each item");
         let all = vec![true; outcomes.len()];
+        let is_too_large = unknown_bytes(&context.items, outcomes) > UNKNOWN_BYTES_MAX;
         match context.kind {
             Kind::Sessionless => Ok((NO_SESSION, all)),
+            Kind::Full { .. } if is_too_large => Ok((NO_SESSION, all)),
+            Kind::Incremental { id, .. } if is_too_large => {
+                // The client learns of it with its next fetch, as of any eviction.
+                self.inner.lock().remove(id);
+                Ok((id, all))
+            }
             Kind::Full { uses_topic_ids } => {
                 let session = Session::new(uses_topic_ids, context.items, outcomes);
                 Ok((self.inner.lock().insert(self.slots, session, reader, now_ms), all))
@@ -382,6 +393,14 @@ impl Cached {
         }
         has_changes
     }
+}
+
+fn unknown_bytes(items: &[FetchItem], outcomes: &[Outcome]) -> usize {
+    let codes =
+        [ErrorCode::UnknownTopicOrPartition, ErrorCode::UnknownTopicId, ErrorCode::TopicAuthorizationFailed]
+            .map(ErrorCode::code);
+    let unknown = items.iter().zip(outcomes).filter(|(_, outcome)| codes.contains(&outcome.error_code));
+    unknown.map(|(item, _)| PARTITION_BYTES + item.topic.name.len()).sum()
 }
 
 fn next_epoch(epoch: i32) -> i32 {

@@ -41,6 +41,7 @@ use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest;
 use klamm_security::authorization::{Authorizer, Operation};
 
+use crate::access::client_quotas::Account;
 use crate::api_table::{ApiTable, Row, anyone, decided, named, needs};
 use crate::broker::Broker;
 use crate::handlers::decided::ControllerAccess;
@@ -211,8 +212,8 @@ impl Service for Broker {
         session.shares = None;
     }
 
-    fn limits_time(&self) -> bool {
-        self.quotas.limits_time()
+    fn limits_time(&self, session: &Session) -> bool {
+        session.account.as_ref().is_some_and(Account::limits_time)
     }
 
     fn spent(&self, session: &Session, time: Duration) {

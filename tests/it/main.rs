@@ -9,6 +9,7 @@ mod admin_commands;
 mod adoption;
 mod allocation;
 mod batches;
+mod bounds;
 mod check_command;
 mod cluster_simulation;
 mod command_line;

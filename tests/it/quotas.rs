@@ -22,7 +22,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
-use crate::harness::{Client, batch, name_of, now_ms, produce_request};
+use crate::harness::{Client, TestBroker, batch, name_of, now_ms, produce_request};
 
 /// What [`Client`] calls itself.
 const SELF: Parts<'static> = &[("client-id", Some("test"))];
@@ -383,4 +383,31 @@ async fn a_listener_takes_connections_no_faster_than_it_may_and_no_more() {
         drop(first);
         assert!(is_answered(&mut second).await);
     }
+}
+
+#[tokio::test]
+async fn another_users_quota_leaves_pipelined_requests_their_shared_writes() {
+    let broker = TestBroker::start().await;
+    let mut client = broker.connect();
+    client.create_topic("t", 1, &[]).await;
+    let quotas = [("producer_byte_rate", 1_000.0), ("request_percentage", 1.0)];
+    set(&mut client, &[("user", Some("other"))], &quotas).await;
+    set(&mut client, &[("client-id", Some("other"))], &quotas).await;
+    let writes = || -> u64 {
+        let counters = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix("syscw: ")).unwrap().parse().unwrap()
+    };
+    // The broker shares this thread, so it reads the requests together.
+    for _ in 0..50 {
+        client.send(12, &produce_request("t", 0, 1, batch([&b"x"[..]]))).await;
+    }
+    let before = writes();
+    for offset in 0..50 {
+        let response = client.receive::<ProduceRequest>().await;
+        assert_eq!(
+            (response.responses[0].partition_responses[0].base_offset, response.throttle_time_ms),
+            (offset, 0)
+        );
+    }
+    assert!((1..10).contains(&(writes() - before)), "{} writes", writes() - before);
 }

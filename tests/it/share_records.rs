@@ -32,21 +32,25 @@ async fn start(topic: &[(&str, &str)], group: &[(&str, &str)]) -> (TestBroker, C
     let broker = TestBroker::with(1, SMALL).await;
     let mut client = broker.connect();
     let topic_id = client.create_topic("jobs", 1, topic).await;
-    let configs = group.iter().map(|&(name, value)| configs::AlterableConfig {
+    configure(&mut client, (32, "g"), group).await;
+    move_to(&mut client, topic_id, 1, 0).await;
+    (broker, client, topic_id)
+}
+
+async fn configure(client: &mut Client, (resource_type, name): (i8, &str), settings: &[(&str, &str)]) {
+    let configs = settings.iter().map(|&(name, value)| configs::AlterableConfig {
         name: name.into(),
         value: Some(value.into()),
         ..Default::default()
     });
     let resource = configs::AlterConfigsResource {
-        resource_type: 32,
-        resource_name: "g".into(),
+        resource_type,
+        resource_name: name.into(),
         configs: configs.collect(),
         ..Default::default()
     };
     let request = configs::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
     assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
-    move_to(&mut client, topic_id, 1, 0).await;
-    (broker, client, topic_id)
 }
 
 /// Sets the group's start offset, as its coordinator does.
@@ -300,6 +304,41 @@ async fn a_rejected_record_becomes_a_dead_letter_with_kafkas_headers() {
     assert_eq!(letter.value.as_ref().unwrap(), "bad");
     let values: Vec<_> = letter.headers.iter().map(|header| header.value.clone().unwrap()).collect();
     assert_eq!(values, ["jobs", "0", "1", "g", "1", "Offset rejected by client."]);
+}
+
+#[tokio::test]
+async fn a_dead_letter_is_retried_until_its_topic_accepts_it() {
+    let (broker, mut client, topic) = start(&[], &[("errors.deadletterqueue.topic.name", "dlq.jobs")]).await;
+    let too_small = [("errors.deadletterqueue.group.enable", "true"), ("max.message.bytes", "100")];
+    let letters = client.create_topic("dlq.jobs", 1, &too_small).await;
+    move_to(&mut client, letters, 1, 0).await;
+    client.produce("jobs", 0, jobs(1)).await;
+    let mut member = Member::new(&broker, topic, "a");
+    member.fetch().await;
+    assert_eq!(member.acknowledge(0, &[REJECT]).await, "NONE");
+    let mut reader = Member::new(&broker, letters, "b");
+    reader.request.max_wait_ms = 300;
+    assert_eq!(reader.fetch().await.acquired, []);
+    configure(&mut client, (2, "dlq.jobs"), &[("max.message.bytes", "1000")]).await;
+    reader.request.max_wait_ms = 25_000;
+    assert_eq!(reader.fetch().await.acquired, [(0, 0, 1)]);
+}
+
+#[tokio::test]
+async fn a_fetch_of_no_bytes_acknowledges_and_acquires_nothing() {
+    let (broker, mut client, topic) = start(&[], &[]).await;
+    client.produce("jobs", 0, jobs(2)).await;
+    let mut member = Member::new(&broker, topic, "a").limited_to(1);
+    assert_eq!(member.fetch().await.acquired, [(0, 0, 1)]);
+    (member.request.max_bytes, member.request.max_wait_ms) = (0, i32::MAX);
+    member.send().await;
+    let response = member.client.receive::<ShareFetchRequest>().await;
+    assert_eq!((response.error_code, response.responses.len()), (0, 0));
+    let accepted = AcknowledgementBatch { acknowledge_types: vec![ACCEPT], ..Default::default() };
+    member.request.topics[0].partitions[0].acknowledgement_batches.push(accepted);
+    assert_eq!(member.fetch().await.acquired, []);
+    member.request.max_bytes = 1;
+    assert_eq!(member.fetch().await.acquired, [(1, 1, 1)]);
 }
 
 fn delayed(times: &[&str]) -> Bytes {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use klamm_config::{AdvertisedListener, BrokerConfig, ListenAddress};
 use klamm_metadata::BrokerEndpoint;
 use klamm_net::Service;
-use klamm_net::budget::Budget;
 use klamm_net::listener::{Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
@@ -101,7 +100,8 @@ impl ControllerListeners {
         let limits = connection_limits::of_each(config);
         let quotas =
             ConnectionQuotas::new(Arc::clone(clock), ConnectionLimits::none(), AddressRates::default());
-        let gate = SocketServer::new(service, limits, quotas, Budget::new(usize::MAX / 2), Arc::clone(clock));
+        let gate =
+            SocketServer::new(service, limits, quotas, connection_limits::budget(config), Arc::clone(clock));
         let _inside = self.runtime.enter();
         self.bound.drain(..).for_each(|listener| gate.open(listener));
         gate

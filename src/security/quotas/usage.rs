@@ -5,6 +5,9 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use super::{Quota, ResolvedQuota};
 
+/// Beyond this many entries, the further client ids of a user share one.
+const ENTRIES_MAX: usize = 100_000;
+
 /// A `T` per quota and entity. Keyed by a hash, because a client chooses its own id, of any length.
 #[derive(Debug)]
 pub struct QuotaUsage<T> {
@@ -22,7 +25,10 @@ impl<T> Default for QuotaUsage<T> {
 impl<T> QuotaUsage<T> {
     /// The entry for this quota and entity, created with `new` if it is missing.
     pub fn of(&mut self, quota: Quota, share: &ResolvedQuota<'_>, new: impl FnOnce() -> T) -> &mut T {
-        let hash = self.hasher.hash_one((quota, share.user, share.client_id));
+        let mut hash = self.hasher.hash_one((quota, share.user, share.client_id));
+        if self.found.len() >= ENTRIES_MAX && !self.found.contains_key(&hash) {
+            hash = self.hasher.hash_one((quota, share.user, None::<&str>));
+        }
         self.found.entry(hash).or_insert_with(new)
     }
 
@@ -49,6 +55,21 @@ impl<T> QuotaUsage<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn client_ids_beyond_the_limit_share_their_users_entry() {
+        let mut usage = QuotaUsage::default();
+        let mut count = |user, id: usize| {
+            let id = id.to_string();
+            let share = ResolvedQuota { rate: 1.0, user: Some(user), client_id: Some(&id) };
+            let used = usage.of(Quota::ProducerByteRate, &share, || 0);
+            *used += 1;
+            *used
+        };
+        assert_eq!((0..ENTRIES_MAX + 7).map(|id| count("anna", id)).max(), Some(7));
+        assert_eq!((count("anna", 0), count("bert", 0)), (2, 1));
+        assert_eq!(usage.len(), ENTRIES_MAX + 2);
+    }
 
     #[test]
     fn idle_entries_are_swept_periodically() {

@@ -68,8 +68,7 @@ impl ClientQuotas {
     }
 
     /// Whether any `request_percentage` quota is set.
-    #[must_use]
-    pub fn limits_time(&self) -> bool {
+    fn limits_time(&self) -> bool {
         self.limits_time.load(Ordering::Relaxed)
     }
 
@@ -123,13 +122,35 @@ impl Account {
     }
 
     /// The charge for one request of the client `id`.
-    pub fn charge(&mut self, principal: &Arc<Principal>, id: Str, request_bytes: usize) -> Charge {
-        let client = match self.client.take() {
-            Some(client) if client.id == id && client.principal == *principal => client,
-            _ => Arc::new(Client { principal: Arc::clone(principal), id }),
-        };
-        self.client = Some(Arc::clone(&client));
+    pub fn charge(&mut self, principal: &Arc<Principal>, id: &str, request_bytes: usize) -> Charge {
+        let client = Arc::clone(self.client(principal, id));
         Charge { quotas: Arc::clone(&self.quotas), client, request_bytes }
+    }
+
+    fn client(&mut self, principal: &Arc<Principal>, id: &str) -> &Arc<Client> {
+        self.client.take_if(|client| *client.id != *id || client.principal != *principal);
+        self.client.get_or_insert_with(|| {
+            Arc::new(Client { principal: Arc::clone(principal), id: id.to_owned().into() })
+        })
+    }
+
+    /// Whether no quota applies to a Produce request of the client `id`.
+    pub(crate) fn produces_freely(&mut self, principal: &Arc<Principal>, id: &str) -> bool {
+        let limits = self.quotas.limits.load();
+        let Some(limits) = &*limits else { return true };
+        let client = self.client(principal, id);
+        [Quota::ProducerByteRate, Quota::RequestPercentage]
+            .iter()
+            .all(|quota| client.share(limits, *quota).is_none())
+    }
+
+    /// Whether the connection's CPU time must be measured. Before its first request, the client id is unknown.
+    pub(crate) fn limits_time(&self) -> bool {
+        let applies = |client: &Arc<Client>| {
+            let limits = self.quotas.limits.load();
+            limits.as_ref().is_some_and(|limits| client.share(limits, Quota::RequestPercentage).is_some())
+        };
+        self.quotas.limits_time() && self.client.as_ref().is_none_or(applies)
     }
 
     /// Whether no quotas are configured at all.
@@ -229,6 +250,29 @@ mod tests {
         assert_eq!(request.settle(ApiKey::Metadata, 0), 500);
         account.spend(Duration::from_secs(1));
         assert_eq!(request.settle(ApiKey::Metadata, 0), 1_000);
+    }
+
+    #[test]
+    fn a_quota_concerns_only_its_user_and_its_kind() {
+        let of = |user: &str, quota: &str| {
+            (vec![("user".to_owned(), Some(user.to_owned()))], BTreeMap::from([(quota.to_owned(), 1.0)]))
+        };
+        let settings = [
+            of("anna", "producer_byte_rate"),
+            of("bert", "request_percentage"),
+            of("carl", "consumer_byte_rate"),
+        ];
+        let quotas = ClientQuotas::new(ManualClock::new(0), WINDOW, &Arc::new(settings.into()));
+        let mut account = Account::new(&quotas);
+        for (user, expected) in [
+            ("anna", (false, false)),
+            ("bert", (false, true)),
+            ("carl", (true, false)),
+            ("dora", (true, false)),
+        ] {
+            let is_free = account.produces_freely(&Arc::new(Principal::user(user)), "app");
+            assert_eq!((is_free, account.limits_time()), expected, "{user}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
 use klamm_net::Limits;
+use klamm_net::budget::Budget;
 use klamm_net::quotas::{ConnectionLimit, ConnectionLimits};
 use thiserror::Error;
 
@@ -43,6 +44,12 @@ pub fn of_each(config: &BrokerConfig) -> Limits {
         receive_buffer_bytes: config.socket_receive_buffer_bytes.map(|bytes| bytes as usize),
         ..defaults
     }
+}
+
+/// The memory for the requests and responses of all client listeners, or of all controller listeners.
+#[must_use]
+pub fn budget(config: &BrokerConfig) -> Budget {
+    Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize))
 }
 
 /// The inter-broker listener, if clients have a separate one.

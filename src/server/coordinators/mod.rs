@@ -141,7 +141,7 @@ impl<S: Shard> Coordinators<S> {
         });
         for index in topic.into_iter().flat_map(|topic| topic.partitions.keys().copied()) {
             let Some(epoch) = ours(index) else { continue };
-            let Ok(partition) = self.core.partition(Authorized::by_broker(S::TOPIC), index) else { continue };
+            let Ok(partition) = self.core.partition_as_broker(S::TOPIC, index) else { continue };
             if partition.leader_epoch() != epoch || !partition.is_leader() {
                 // The partition has not become leader yet; it is loaded when it has.
                 continue;
@@ -179,8 +179,30 @@ impl<S: Shard> Coordinators<S> {
         version: i16,
         request: S::Request,
     ) -> PendingOutcome<S::Response> {
-        let slot = id.map_err(ErrorCode::from).and_then(|id| self.slot_of(id.name()));
-        match slot {
+        match id {
+            Ok(id) => self.submit(id.name(), client, version, request),
+            Err(denied) => PendingOutcome::Now(Err(denied.into())),
+        }
+    }
+
+    /// [`Coordinators::ask`] for a broker's own request.
+    pub(crate) fn ask_as_broker(
+        &self,
+        id: &str,
+        version: i16,
+        request: S::Request,
+    ) -> PendingOutcome<S::Response> {
+        self.submit(id, Client::default(), version, request)
+    }
+
+    fn submit(
+        &self,
+        id: &str,
+        client: Client,
+        version: i16,
+        request: S::Request,
+    ) -> PendingOutcome<S::Response> {
+        match self.slot_of(id) {
             Ok(slot) => slot.ask(ShardRequest { token: self.next_token(), client, version, request }),
             Err(code) => PendingOutcome::Now(Err(code)),
         }

@@ -51,6 +51,17 @@ pub enum Absence {
     Unknown,
 }
 
+impl Absence {
+    #[must_use]
+    pub fn code(self) -> ErrorCode {
+        match self {
+            Self::Expected | Self::Elsewhere => ErrorCode::NotLeaderOrFollower,
+            Self::Offline => ErrorCode::KafkaStorageError,
+            Self::Unknown => ErrorCode::UnknownTopicOrPartition,
+        }
+    }
+}
+
 impl Core {
     /// The latest committed metadata.
     #[must_use]
@@ -66,16 +77,16 @@ impl Core {
 
     /// The local replica of a partition, or the error code for the client.
     pub fn partition(&self, topic: AuthorizedTopic<'_>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        let topic = topic.name();
+        self.partition_as_broker(topic.name(), index)
+    }
+
+    /// [`Core::partition`] for the broker's own work. Handlers must not use it.
+    pub(crate) fn partition_as_broker(&self, topic: &str, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let found = self.partitions.topic(topic);
         if let Some(partition) = found.as_ref().and_then(|topic| topic.partition(index)) {
             return Ok(Arc::clone(partition));
         }
-        Err(match self.absence(found.as_deref(), topic, index) {
-            Absence::Expected | Absence::Elsewhere => ErrorCode::NotLeaderOrFollower,
-            Absence::Offline => ErrorCode::KafkaStorageError,
-            Absence::Unknown => ErrorCode::UnknownTopicOrPartition,
-        })
+        Err(self.absence(found.as_deref(), topic, index).code())
     }
 
     /// Why [`Topic::partition`] finds nothing.
@@ -137,8 +148,14 @@ impl Core {
 
     /// `None` unless the topic has replicas on this broker.
     #[must_use]
-    pub fn topic_by_id(&self, id: Uuid) -> Option<TopicById> {
-        self.partitions.topic_by_id(id).map(TopicById)
+    pub fn topic_by_id(&self, id: Uuid) -> Option<UncheckedTopic> {
+        self.partitions.topic_by_id(id).map(UncheckedTopic)
+    }
+
+    /// `None` unless the topic has replicas on this broker.
+    #[must_use]
+    pub fn unchecked_topic(&self, name: &str) -> Option<UncheckedTopic> {
+        self.partitions.topic(name).map(UncheckedTopic)
     }
 
     /// `None` unless the topic has replicas on this broker.
@@ -148,10 +165,16 @@ impl Core {
     }
 }
 
-/// A topic that a request names by id. Authorization needs the name, so it can only follow the lookup.
-pub struct TopicById(Arc<Topic>);
+/// A topic that was looked up before the client was authorized, as is necessary if a request names it by id.
+pub struct UncheckedTopic(Arc<Topic>);
 
-impl TopicById {
+impl UncheckedTopic {
+    /// Whether the partition is on this broker, and the topic is not internal.
+    #[must_use]
+    pub fn has_ordinary_partition(&self, index: i32) -> bool {
+        !self.0.name.is_internal() && self.0.partition(index).is_some()
+    }
+
     /// Authorizes `operation` on the topic. `partitions` is how many the request names, for the audit log.
     pub fn for_client(
         self,

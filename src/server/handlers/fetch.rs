@@ -7,12 +7,13 @@
 //! consumer that sends its rack may be redirected to a closer replica (KIP-392), which serves it up to that replica's
 //! high watermark.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_metadata::Authorization;
-use klamm_metadata::authorization::{Authorized, AuthorizedTopic};
+use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{
@@ -43,6 +44,9 @@ const TOPIC_IDS_FROM: i16 = 13;
 const RACKS_FROM: i16 = 11;
 /// The first version whose response names the current leader.
 const HINTS_FROM: i16 = 16;
+
+/// A fetch that repeats more partitions than this does not wait.
+const REPEATED_MAX: usize = 1_000;
 
 /// Responds immediately if there is enough data, and otherwise waits for more.
 pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
@@ -211,6 +215,13 @@ impl Fetch {
             || attempt.bytes >= self.min_bytes
             || self.max_wait.is_zero()
             || self.context.items.is_empty()
+            || self.is_inflated()
+    }
+
+    /// Whether it names many partitions more than once. It would hold memory in proportion for as long as it waits.
+    fn is_inflated(&self) -> bool {
+        let distinct = || self.found.iter().flatten().map(Arc::as_ptr).collect::<HashSet<_>>().len();
+        self.found.len() > REPEATED_MAX && self.found.len() - distinct() > REPEATED_MAX
     }
 
     /// Waits for enough data, the timeout, or shutdown. `bytes` is what the last read found.
@@ -400,7 +411,7 @@ fn find_partition(
     match topic {
         Ok(Readable::Here(topic)) => match topic.partition(item.partition) {
             Some(partition) => Ok(Arc::clone(partition)),
-            None => Err(absence_code(broker, Authorized::by_broker(&topic.text), item.partition)),
+            None => Err(broker.core.absence(Some(topic), &topic.text, item.partition).code()),
         },
         Ok(Readable::Absent(name)) => Err(absence_code(broker, *name, item.partition)),
         Err(code) => Err(*code),

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_metadata::authorization::Authorized;
+use klamm_metadata::authorization::{Authorization, AuthorizedTopic};
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_response::{
@@ -19,6 +19,7 @@ use klamm_protocol::messages::describe_log_dirs_response::{
 };
 use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_replication::{PartitionError, ReplicaLogDirs};
+use klamm_security::authorization::Operation;
 use klamm_storage::{LogDirectory, dir_name_for_future};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use tokio::task::spawn_blocking;
@@ -95,9 +96,10 @@ pub fn alter_replica_log_dirs(
     let request: AlterReplicaLogDirsRequest = call.decode()?;
     call.forget_frame();
     let (core, mover) = (Arc::clone(core), Arc::clone(mover));
+    let authorization = call.authorization.widened_by(Operation::Alter);
     Ok(Reply::Later(Box::pin(async move {
         // Creating a log blocks on the disk.
-        let begun = spawn_blocking(move || begin_moves(&core, &mover, &request)).await;
+        let begun = spawn_blocking(move || begin_moves(&core, &mover, &authorization, &request)).await;
         call.answer(&begun.unwrap_or_default())
     })))
 }
@@ -105,13 +107,16 @@ pub fn alter_replica_log_dirs(
 fn begin_moves(
     core: &Core,
     mover: &Mover,
+    authorization: &Authorization,
     request: &AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
     let mut results: BTreeMap<Str, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for dir in &request.dirs {
         for topic in &dir.topics {
             for &partition_index in &topic.partitions {
-                let outcome = begin_move(core, mover, &dir.path, &topic.name, partition_index);
+                let allowed = authorization.topic(Operation::Alter, &topic.name).map_err(Failure::from);
+                let outcome =
+                    allowed.and_then(|name| begin_move(core, mover, &dir.path, name, partition_index));
                 if let Err(failure) = &outcome {
                     let why = failure.message.as_deref().unwrap_or(failure.code.message());
                     warn!(topic = %topic.name, partition_index, directory = %dir.path, "cannot move the replica: {why}");
@@ -134,9 +139,15 @@ fn begin_moves(
 
 /// Starts one move. As in Kafka, a move to the current directory cancels the move in progress, and no move starts while
 /// a directory is offline, because it may hold the same log.
-fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -> Result<(), Failure> {
+fn begin_move(
+    core: &Core,
+    mover: &Mover,
+    path: &str,
+    topic: AuthorizedTopic<'_>,
+    index: i32,
+) -> Result<(), Failure> {
     let failure = |code: ErrorCode, why: String| Failure::new(code, why);
-    let id = TopicName::new(topic)
+    let id = TopicName::new(topic.name())
         .map_err(|error| failure(ErrorCode::InvalidTopicException, error.to_string()))
         .map(|name| TopicPartition::new(name, index))?;
     if dir_name_for_future(&id, Uuid::ZERO).is_none() {
@@ -153,7 +164,7 @@ fn begin_move(core: &Core, mover: &Mover, path: &str, topic: &str, index: i32) -
             }
         });
     };
-    let partition = core.partition(Authorized::by_broker(topic), index).map_err(|code| match code {
+    let partition = core.partition(topic, index).map_err(|code| match code {
         ErrorCode::NotLeaderOrFollower => {
             failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of the partition".to_owned())
         }

@@ -1,6 +1,5 @@
 //! OffsetForLeaderEpoch (23), versions 2 to 4, which clients use to detect log truncation (KIP-320).
 
-use klamm_metadata::Authorization;
 use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
@@ -22,8 +21,7 @@ use crate::request::call::Call;
 pub fn handle(core: &Core, call: &Call) -> Result<Reply, DecodeError> {
     let request: OffsetForLeaderEpochRequest = call.decode()?;
     let mut response = OffsetForLeaderEpochResponse::default();
-    let is_broker = call.authorization.allows_on_cluster(Operation::ClusterAction);
-    let authorization = if is_broker { &Authorization::ALL } else { &call.authorization };
+    let authorization = call.authorization.widened_by(Operation::ClusterAction);
     for topic in &request.topics {
         let allowed = authorization.topic(Operation::Describe, &topic.topic).map_err(ErrorCode::from);
         let partitions = topic.partitions.iter().map(|asked| look_up(core, allowed, asked));

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -73,7 +72,7 @@ pub async fn ask(core: &Arc<Core>, leaders: &Arc<Leaders>, partitions: Vec<(Str,
     for (topic, index) in partitions {
         let Some(partition) = image.partition(&topic, index) else { continue };
         if partition.leader == core.id.0 {
-            let own = core.partition(Authorized::by_broker(&topic), index).ok();
+            let own = core.partition_as_broker(&topic, index).ok();
             ends.extend(own.map(|own| ((topic, index), own.peek_log(|log| log.high_watermark().0))));
         } else {
             questions.entry(partition.leader).or_default().entry(topic).or_default().push(index);

@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::create_topics_request::{
     CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
@@ -41,7 +40,7 @@ impl InternalProducer {
 }
 
 async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) -> Result<(), Failure> {
-    let partition = core.partition(Authorized::by_broker(topic), index)?;
+    let partition = core.partition_as_broker(topic, index)?;
     // Validate the batch as a remote leader would.
     let rules = partition.validation_rules(core.clock.now_ms());
     let walked = validate(&records, &rules, &mut Scratch::default())?;

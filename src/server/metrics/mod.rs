@@ -1,4 +1,5 @@
-//! The monitoring endpoints: `/metrics` for Prometheus, `/health` and `/ready` for supervisors.
+//! The monitoring endpoints: `/metrics` for Prometheus, `/health` and `/ready` for supervisors. `/metrics` is
+//! `/metrics/broker` followed by `/metrics/clients`, the metrics that clients have pushed.
 //!
 //! [`table`] has a row for each metric. Request handling only increments counters. Everything else is computed per
 //! scrape, on a thread that serves no clients, and concurrent scrapes share one page.
@@ -82,7 +83,8 @@ struct PageServer {
     recent: ArcSwapOption<Recent>,
     /// Since the Unix epoch.
     started: Duration,
-    page: Shared<Page>,
+    broker_page: Shared<Page>,
+    clients_page: Shared<Page>,
     unread: Arc<Unread>,
 }
 
@@ -102,7 +104,8 @@ impl MetricsListener {
             subject: ArcSwapOption::empty(),
             recent: ArcSwapOption::empty(),
             started: Duration::from_millis(clock.now_ms().unsigned_abs()),
-            page: Shared::default(),
+            broker_page: Shared::default(),
+            clients_page: Shared::default(),
             unread: Arc::default(),
         });
         let serving = task::spawn(serve(listener, Arc::clone(&pages), Arc::clone(clock)));
@@ -133,7 +136,15 @@ impl Drop for MetricsListener {
 impl Pages for PageServer {
     async fn page(&self, path: &str) -> Option<Page> {
         match path {
-            "/metrics" => Some(self.page.get(self.metrics()).await),
+            "/metrics" => {
+                let mut page = self.broker_page.get(self.metrics()).await;
+                if page.status == 200 {
+                    page.text += &self.clients_page.get(self.client_metrics()).await.text;
+                }
+                Some(page)
+            }
+            "/metrics/broker" => Some(self.broker_page.get(self.metrics()).await),
+            "/metrics/clients" => Some(self.clients_page.get(self.client_metrics()).await),
             "/health" => Some(Page::line(200, "healthy")),
             "/ready" => Some(match self.unready() {
                 None => Page::line(200, "ready"),
@@ -169,6 +180,13 @@ impl PageServer {
         }
     }
 
+    async fn client_metrics(&self) -> Page {
+        let (broker, now_ms) =
+            (self.subject.load().as_ref().and_then(|it| it.broker.clone()), self.clock.elapsed_ms());
+        let text = spawn_blocking(move || broker.map(|broker| broker.telemetry.page(now_ms))).await;
+        Page { status: 200, content_type: CONTENT_TYPE, text: text.ok().flatten().unwrap_or_default() }
+    }
+
     async fn write(&self, subject: Arc<MetricsSource>, recent: &Recent) -> Option<String> {
         let quorum = self.quorum(&subject.controller).await;
         let rates = recent.rates(Sums::now(self.clock.elapsed(), &subject.controller));
@@ -191,10 +209,9 @@ impl PageServer {
                 Some(reading)
             }
         };
-        let (started, now_ms) = (self.started, self.clock.elapsed_ms());
+        let started = self.started;
         let written = spawn_blocking(move || {
-            let own = table::page(&NodeReading::take(&subject, quorum, rates, started), broker.as_ref());
-            own + &subject.broker.as_ref().map(|broker| broker.telemetry.page(now_ms)).unwrap_or_default()
+            table::page(&NodeReading::take(&subject, quorum, rates, started), broker.as_ref())
         });
         written.await.ok()
     }

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_controller::QuorumDescription;
@@ -66,6 +67,7 @@ pub struct BrokerReading {
     pub all_topics: Counts,
     pub isr_shrinks: u64,
     pub isr_expansions: u64,
+    pub dead_letters_dropped: u64,
     pub connections: Vec<(Kind, usize)>,
     /// Connections by listener, including listeners without any.
     pub listeners: BTreeMap<String, usize>,
@@ -186,6 +188,7 @@ impl BrokerReading {
             all_topics,
             isr_shrinks: surroundings.isr_changes().shrinks(),
             isr_expansions: surroundings.isr_changes().expansions(),
+            dead_letters_dropped: broker.shares.dead_letters_dropped.load(Ordering::Relaxed),
             connections,
             listeners,
             request_times: broker.request_times.as_ref().map(|times| times.by_api()).unwrap_or_default(),

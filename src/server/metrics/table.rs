@@ -219,6 +219,9 @@ static ROWS: &[Row] = &[
     broker(of_topic("kafka_server_brokertopicmetrics_failedfetchrequests_total",
         "Fetch requests that failed with a storage or server error, counted per partition."),
         |it, out| passed(it, out, TrafficMetric::FailedFetchRequests)),
+    broker(counter("klamm_dead_letters_dropped_total",
+        "Records that share groups archived without a dead letter, because the topic is not a dead-letter topic."),
+        |it, out| out.add([], it.dead_letters_dropped)),
 
     // Replicas of this broker
     broker(gauge("kafka_server_replicamanager_partitioncount", "Replicas on this broker."),

@@ -42,10 +42,15 @@ pub struct Call {
     pub peer: Arc<Peer>,
     /// Set if client quotas are configured.
     pub charge: Option<Charge>,
+    /// Denies everything until [`Call::authorize_with`].
     pub authorization: Authorization,
 }
 
 const ADMIN_CLIENT_ID: &str = "__admin_client";
+
+pub(crate) fn is_admin_client(header: &RequestHeader) -> bool {
+    header.client_id.as_deref() == Some(ADMIN_CLIENT_ID)
+}
 
 impl Call {
     /// Parses the request header.
@@ -56,7 +61,7 @@ impl Call {
         Ok(Self {
             body_at: decoder.position(),
             frame,
-            from_admin_client: header.client_id.as_deref() == Some(ADMIN_CLIENT_ID),
+            from_admin_client: is_admin_client(&header),
             ..Self::without_frame(key, header.api_version, header.correlation_id, peer)
         })
     }
@@ -72,19 +77,20 @@ impl Call {
             from_admin_client: false,
             peer: Arc::clone(peer),
             charge: None,
-            authorization: Authorization::ALL,
+            authorization: Authorization::default(),
         }
     }
 
-    /// Sets the client's permissions from the ACLs in `image`. Without an authorizer everything stays allowed.
+    /// Sets the client's permissions from the ACLs in `image`. Without an authorizer everything is allowed.
     pub(crate) fn authorize_with(
         &mut self,
         authorizer: Option<&Arc<Authorizer>>,
         image: impl FnOnce() -> Arc<Image>,
     ) {
-        if let Some(authorizer) = authorizer {
-            self.authorization = Authorization::new(authorizer, image().acls().index(), &self.origin());
-        }
+        self.authorization = match authorizer {
+            Some(authorizer) => Authorization::new(authorizer, image().acls().index(), &self.origin()),
+            None => Authorization::ALL,
+        };
     }
 
     fn origin(&self) -> Origin {

@@ -50,11 +50,14 @@ impl Session {
         self.login.as_ref()?.unauthenticated()
     }
 
-    /// Whether requests can go straight to the log: authentication is current, there are no quotas, and no append is
-    /// waiting.
-    pub(crate) fn allows_fast_path(&self) -> bool {
+    /// Whether a Produce request can go straight to the log: authentication is current, no quota limits it, and no append
+    /// is waiting.
+    pub(crate) fn allows_fast_path(&mut self, client_id: &str) -> bool {
         self.login.as_ref().is_none_or(|login| login.is_authenticated())
-            && self.account.as_ref().is_none_or(Account::is_free)
+            && self
+                .account
+                .as_mut()
+                .is_none_or(|account| account.produces_freely(&self.peer.principal, client_id))
             && self.intake.is_empty()
     }
 
@@ -76,7 +79,7 @@ impl Session {
         let account =
             self.account.as_mut().filter(|account| !account.is_free() && !call.key.api().cluster_action);
         call.charge =
-            account.map(|account| account.charge(&call.peer.principal, call.client_id(), call.frame.len()));
+            account.map(|account| account.charge(&call.peer.principal, &call.client_id(), call.frame.len()));
         call
     }
 

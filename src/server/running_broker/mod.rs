@@ -13,7 +13,6 @@ use std::time::Duration;
 use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
 use klamm_net::Peer;
-use klamm_net::budget::Budget;
 use klamm_net::listener::{Attacher, Listener, SocketServer};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
@@ -106,8 +105,7 @@ impl RunningBroker {
         let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
         limit_connections(&quotas, &config);
         let limits = connection_limits::of_each(&config);
-        let budget =
-            Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize));
+        let budget = connection_limits::budget(&config);
         let gate =
             SocketServer::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
         let mut running = Self { broker, gate, flusher, tasks: Vec::new(), workers: Vec::new() };

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
+use klamm_coordinator::LogError;
 use klamm_coordinator::share::state::{self, Request, Response, StepContext, batches_of, replay};
-use klamm_coordinator::{Client, LogError};
-use klamm_metadata::authorization::{Authorized, named};
+use klamm_metadata::authorization::named;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_replication::PartitionError;
 use klamm_types::Offset;
@@ -27,7 +27,7 @@ pub struct Prune(Offset);
 impl ShareCoordinator {
     /// Handles a request from this broker or another one. `id` is the share key as text.
     pub fn submit_as_broker(&self, id: &str, request: Request) -> PendingOutcome<Response> {
-        self.ask(Ok(Authorized::by_broker(id)), Client::default(), 0, request)
+        self.ask_as_broker(id, 0, request)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Dead letters (KIP-1191): for each record that a share group rejects or stops redelivering, a record with Kafka's
 //! headers in the dead-letter topic.
 //!
-//! A dead letter is written at least once, however long its topic is unavailable. If the topic is misconfigured, the
-//! records are archived without dead letters, as in Kafka, and the reason is logged.
+//! A dead letter is written at least once, however long its topic is unavailable or refuses it. A copy of the record that
+//! the topic refuses is left out. If the topic is not a dead-letter topic, the records are archived without dead letters,
+//! as in Kafka; they are then logged and counted.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_config::{DEAD_LETTERS_ENABLE, TopicConfig};
@@ -20,31 +22,51 @@ use super::slot::ShareSlot;
 use crate::core::error_map::Failure;
 use crate::inter_broker::internal_producer::ensure_topic;
 
-/// The backoff after a retriable error.
+/// The backoff after a retriable error, and after one that an operator must fix.
 const RETRY: Duration = Duration::from_millis(500);
+const RETRY_REFUSED: Duration = Duration::from_secs(2);
 /// The most bytes that a header needs besides its key and value.
 const HEADER_OVERHEAD: usize = 4;
 
-/// Writes the dead letters. After a retriable error, backs off and returns `false`.
+/// Writes the dead letters, and returns whether their records can be archived. Backs off before it returns `false`.
 pub(super) async fn write(shares: &SharePartitionManager, slot: &ShareSlot, letters: &[DeadLetters]) -> bool {
     let settings = shares.delivery_settings(&slot.key.group);
-    let Some(topic) = &settings.dead_letter_topic else { return true };
-    let written = async {
-        DeadLetterWriter::open(shares, slot, topic).await?.write(letters, settings.copies_dead_letters).await
-    };
-    let Err(failure) = written.await else { return true };
-    let is_retriable = failure.code.is_retriable();
-    let then = if is_retriable { "retrying" } else { "records are archived without them" };
-    error!(
-        group = &*slot.key.group,
-        partition = %slot.partition.id(),
-        topic,
-        "cannot write dead letters: {failure}; {then}"
-    );
-    if is_retriable {
-        shares.core.clock.wait(RETRY).await;
+    let (group, partition) = (&*slot.key.group, slot.partition.id());
+    let topic = settings.dead_letter_topic.as_deref().unwrap_or_default();
+    let write =
+        async |copies| DeadLetterWriter::open(shares, slot, topic).await?.write(letters, copies).await;
+    let mut written = write(settings.copies_dead_letters).await;
+    if let Err(failure) = &written
+        && settings.copies_dead_letters
+        && matches!(
+            failure.code,
+            ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge | ErrorCode::InvalidRecord
+        )
+    {
+        let offsets = offsets(letters);
+        warn!(group, %partition, offsets, topic, "the topic refuses copies, so the dead letters have only headers: {failure}");
+        written = write(false).await;
     }
-    !is_retriable
+    let Err(failure) = written else { return true };
+    let offsets = offsets(letters);
+    if matches!(failure.code, ErrorCode::InvalidConfig | ErrorCode::InvalidTopicException) {
+        let count = letters.iter().map(|it| it.offsets.end().abs_diff(*it.offsets.start()) + 1).sum();
+        shares.dead_letters_dropped.fetch_add(count, Ordering::Relaxed);
+        error!(group, %partition, offsets, topic, "cannot write dead letters: {failure}; records are archived without them");
+        return true;
+    }
+    error!(group, %partition, offsets, topic, "cannot write dead letters: {failure}; retrying");
+    shares.core.clock.wait(if failure.code.is_retriable() { RETRY } else { RETRY_REFUSED }).await;
+    false
+}
+
+/// `3,7-9`
+fn offsets(letters: &[DeadLetters]) -> String {
+    let range = |letters: &DeadLetters| match (letters.offsets.start(), letters.offsets.end()) {
+        (first, last) if first == last => first.to_string(),
+        (first, last) => format!("{first}-{last}"),
+    };
+    letters.iter().map(range).collect::<Vec<_>>().join(",")
 }
 
 /// Batches the dead letters of one share partition.
@@ -67,6 +89,9 @@ impl<'a> DeadLetterWriter<'a> {
     ) -> Result<Self, Failure> {
         let config = shares.core.config();
         let refuse = |why: String| Err(Failure::new(ErrorCode::InvalidConfig, why));
+        if topic.is_empty() {
+            return refuse("the group no longer has a dead-letter topic".to_owned());
+        }
         let prefix = &config.groups.share.dead_letter_prefix;
         if topic.starts_with("__") || !topic.starts_with(prefix) {
             return refuse(format!(
@@ -132,11 +157,19 @@ impl<'a> DeadLetterWriter<'a> {
             return Ok((records, last));
         };
         // A deleted or corrupt record gets a dead letter with headers only.
-        let _ = reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
-            if (first..=last).contains(&record.offset.0) {
-                records.insert(record.offset.0, record.to_record());
+        let read =
+            reader.read_records(batch, (first.max(batch.first), last.min(batch.last)), &mut |record| {
+                if (first..=last).contains(&record.offset.0) {
+                    records.insert(record.offset.0, record.to_record());
+                }
+            });
+        match read {
+            Err(failure) if failure.code != ErrorCode::CorruptMessage => return Err(failure),
+            Err(failure) => {
+                warn!(partition = %self.slot.partition.id(), "dead letters have only headers: {failure}")
             }
-        });
+            Ok(()) => {}
+        }
         Ok((records, batch.last))
     }
 

@@ -3,8 +3,11 @@
 //! A session holds one member's partitions and the epoch of its next request. It ends with its final request or with
 //! the connection that opened it, and the member's records are released immediately. A group without sessions on this
 //! broker uses no memory.
+//!
+//! A share partition's lock is held while its log is read from disk, so it is never acquired under the lock of all groups.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -30,8 +33,10 @@ use crate::inter_broker::internal_producer::InternalProducer;
 pub const OPENING_EPOCH: i32 = 0;
 /// The epoch of the request that ends it.
 pub const CLOSING_EPOCH: i32 = -1;
-/// More partitions than a broker leads.
-const PARTITIONS_MAX: usize = 200_000;
+/// The limit on the partitions of all sessions together; each takes about 40 bytes.
+const PARTITIONS_MAX: usize = 2_000_000;
+/// How many partitions a session keeps that do not exist, because this broker's metadata may lag behind the member's.
+const UNKNOWN_PARTITIONS_MAX: usize = 256;
 /// How long the final response of a session waits for the release of its records to be persisted.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The first `share.version` with dead letters.
@@ -47,6 +52,8 @@ pub struct SharePartitionManager {
     excerpts: Arc<Excerpts>,
     /// Writes dead letters.
     pub(super) producer: InternalProducer,
+    /// The number of records that were archived without their dead letter.
+    pub dead_letters_dropped: AtomicU64,
 }
 
 #[derive(Default)]
@@ -56,7 +63,8 @@ struct Group {
 }
 
 struct ShareSession {
-    next_epoch: i32,
+    /// `None` if the member must open a new session, because this one lacks some of its partitions.
+    next_epoch: Option<i32>,
     fetches: usize,
     partitions: BTreeSet<PartitionId>,
     connection: Weak<ShareConnection>,
@@ -101,6 +109,7 @@ impl SharePartitionManager {
             groups: Mutex::default(),
             excerpts: Arc::default(),
             producer: InternalProducer::default(),
+            dead_letters_dropped: AtomicU64::new(0),
         })
     }
 
@@ -130,7 +139,7 @@ impl SharePartitionManager {
         }
         let connection = connection.get_or_insert_with(|| Arc::new(ShareConnection(Arc::downgrade(self))));
         let session = ShareSession {
-            next_epoch: OPENING_EPOCH,
+            next_epoch: Some(OPENING_EPOCH),
             fetches: 0,
             partitions: BTreeSet::new(),
             connection: Arc::downgrade(connection),
@@ -149,11 +158,14 @@ impl SharePartitionManager {
         let settings = self.delivery_settings(group.name());
         let mut groups = self.groups.lock();
         let session = session_of(&mut groups, group.name(), member)?;
-        if epoch != CLOSING_EPOCH && epoch != session.next_epoch {
-            let message = format!("unexpected share session epoch {epoch}, expected {}", session.next_epoch);
+        if epoch != CLOSING_EPOCH && Some(epoch) != session.next_epoch {
+            let message = match session.next_epoch {
+                Some(expected) => format!("unexpected share session epoch {epoch}, expected {expected}"),
+                None => "the share session had too many unknown partitions: open a new one".to_owned(),
+            };
             return Err(Failure::new(ErrorCode::InvalidShareSessionEpoch, message));
         }
-        session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
+        session.next_epoch = session.next_epoch.map(|epoch| epoch.checked_add(1).unwrap_or(1));
         session.turns.send_replace(());
         Ok(SessionRequest {
             group: group.name().into(),
@@ -165,50 +177,78 @@ impl SharePartitionManager {
         })
     }
 
-    /// Adds and removes partitions for a fetch, and returns all partitions of the session, sorted.
+    /// Adds and removes partitions for a fetch, and returns all partitions of the session, sorted. Returns `None`, and adds
+    /// nothing, if too many of them do not exist.
     pub fn update(
         &self,
         turn: &SessionRequest,
         added: &[PartitionId],
         forgotten: &[PartitionId],
-    ) -> Result<Vec<PartitionId>, Failure> {
+    ) -> Result<Option<Vec<PartitionId>>, Failure> {
+        let image = self.core.image();
+        let is_unknown = |(topic_id, index): &&PartitionId| {
+            image.topic_by_id(*topic_id).is_none_or(|topic| !topic.partitions.contains_key(index))
+        };
         let mut groups = self.groups.lock();
-        let ShareSession { partitions, fetches, .. } = session_of(&mut groups, &turn.group, &turn.member)?;
-        *fetches = fetches.wrapping_add(1);
+        let partitions = &session_of(&mut groups, &turn.group, &turn.member)?.partitions;
         let new: Vec<_> = added.iter().filter(|id| !partitions.contains(id)).copied().collect();
-        if partitions.len() + new.len() > PARTITIONS_MAX {
-            return Err(Failure::new(
-                ErrorCode::InvalidRequest,
-                format!("a share session can have at most {PARTITIONS_MAX} partitions"),
-            ));
+        let is_refused = new.iter().any(|id| is_unknown(&id))
+            && new.iter().chain(partitions).filter(is_unknown).nth(UNKNOWN_PARTITIONS_MAX).is_some();
+        let sessions = groups.values().flat_map(|group| group.sessions.values());
+        let is_full = !new.is_empty()
+            && sessions.map(|session| session.partitions.len()).sum::<usize>() + new.len() > PARTITIONS_MAX;
+        let session = session_of(&mut groups, &turn.group, &turn.member)?;
+        session.fetches = session.fetches.wrapping_add(1);
+        if is_refused {
+            session.next_epoch = None;
+            return Ok(None);
         }
-        partitions.extend(&new);
+        if is_full {
+            let message =
+                format!("the share sessions of a broker can have at most {PARTITIONS_MAX} partitions");
+            return Err(Failure::new(ErrorCode::ShareSessionLimitReached, message));
+        }
+        session.partitions.extend(&new);
         for id in forgotten {
-            partitions.remove(id);
+            session.partitions.remove(id);
         }
-        let all = partitions.iter().copied().collect();
-        new.iter()
-            .filter_map(|id| groups.get(&turn.group)?.slots.get(id))
-            .for_each(|slot| slot.require_confirmation());
-        Ok(all)
+        let all = session.partitions.iter().copied().collect();
+        let joined: Vec<_> =
+            new.iter().filter_map(|id| groups.get(&turn.group)?.slots.get(id).cloned()).collect();
+        drop(groups);
+        joined.iter().for_each(|slot| slot.require_confirmation());
+        Ok(Some(all))
     }
 
     /// Closes a session immediately. The future resolves when the resulting changes are persisted, or after a short
     /// timeout.
     pub fn close(&self, turn: &SessionRequest) -> impl Future<Output = ()> + Send + use<> {
         let mut groups = self.groups.lock();
-        let mut slots = Vec::new();
-        if let Some(group) = groups.get_mut(&turn.group) {
-            group.end_session(&turn.member, &turn.settings, turn.is_uncounted);
-            slots.extend(group.slots.values().cloned());
-        }
+        let slots =
+            groups.get_mut(&turn.group).map(|group| group.end_session(&turn.member)).unwrap_or_default();
         self.sweep(&mut groups);
+        drop(groups);
+        self.release(&slots, &turn.member, &turn.settings, turn.is_uncounted);
         let clock = Arc::clone(&self.core.clock);
         async move {
             tokio::select! {
                 () = async { for slot in slots { slot.settled().await; } } => {}
                 () = clock.wait(CLOSE_TIMEOUT) => {}
             }
+        }
+    }
+
+    /// Releases the records of a member whose session has ended, unless it has opened a new one meanwhile.
+    fn release(
+        &self,
+        slots: &[Arc<ShareSlot>],
+        member: &str,
+        settings: &DeliverySettings,
+        is_uncounted: bool,
+    ) {
+        for slot in slots {
+            let has_left = || session_of(&mut self.groups.lock(), &slot.key.group, member).is_err();
+            slot.release(member, settings, is_uncounted, has_left);
         }
     }
 
@@ -260,10 +300,12 @@ impl SharePartitionManager {
 
     /// Removes a share partition if all its changes are persisted and its group has no session here.
     pub(super) fn retire(&self, slot: &Arc<ShareSlot>) -> bool {
+        let mut held = slot.lock();
         let mut groups = self.groups.lock();
-        let is_unused = groups.get(&slot.key.group).is_none_or(|group| group.sessions.is_empty());
-        slot.lock().may_be_unused = is_unused;
-        let is_retired = is_unused && slot.is_settled();
+        held.may_be_unused = groups.get(&slot.key.group).is_none_or(|group| group.sessions.is_empty());
+        // The records of a session that has just ended may still await their release.
+        let has_locks = held.share.as_ref().is_some_and(|share| share.next_expiry_ms().is_some());
+        let is_retired = held.may_be_unused && held.is_settled() && !has_locks;
         if is_retired {
             self.remove(&mut groups, slot);
         }
@@ -295,9 +337,10 @@ impl SharePartitionManager {
 }
 
 impl Group {
-    fn end_session(&mut self, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
+    /// Returns the share partitions in which the member may have records.
+    fn end_session(&mut self, member: &str) -> Vec<Arc<ShareSlot>> {
         self.sessions.remove(member);
-        self.slots.values().for_each(|slot| slot.release(member, settings, is_uncounted));
+        self.slots.values().cloned().collect()
     }
 }
 
@@ -305,14 +348,18 @@ impl Drop for ShareConnection {
     fn drop(&mut self) {
         // A broker shutdown must not increase delivery counts.
         let Some(shares) = self.0.upgrade().filter(|shares| !shares.core.is_stopping()) else { return };
-        let mut groups = shares.groups.lock();
+        let (mut groups, mut ended) = (shares.groups.lock(), Vec::new());
         for (id, group) in groups.iter_mut() {
             let orphans = group.sessions.iter().filter(|(_, session)| session.connection.strong_count() == 0);
             for member in orphans.map(|(member, _)| Arc::clone(member)).collect::<Vec<_>>() {
-                group.end_session(&member, &shares.delivery_settings(id), false);
+                ended.push((Arc::clone(id), group.end_session(&member), member));
             }
         }
         shares.sweep(&mut groups);
+        drop(groups);
+        for (group, slots, member) in ended {
+            shares.release(&slots, &member, &shares.delivery_settings(&group), false);
+        }
     }
 }
 

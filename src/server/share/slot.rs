@@ -55,6 +55,13 @@ pub(super) struct SlotState {
     pub may_be_unused: bool,
 }
 
+impl SlotState {
+    /// Whether all changes and dead letters are written.
+    pub fn is_settled(&self) -> bool {
+        self.share.as_ref().is_none_or(|share| share.is_written() && share.dead_letters().is_empty())
+    }
+}
+
 /// Resolves when acknowledgements are persisted.
 #[derive(Default)]
 pub struct Receipt(Option<oneshot::Receiver<Result<(), Failure>>>);
@@ -167,9 +174,18 @@ impl ShareSlot {
         }
     }
 
-    /// Releases the records that a member has acquired.
-    pub(super) fn release(&self, member: &str, settings: &DeliverySettings, is_uncounted: bool) {
+    /// Releases the records that a member has acquired, if `has_left` is true under the lock.
+    pub(super) fn release(
+        &self,
+        member: &str,
+        settings: &DeliverySettings,
+        is_uncounted: bool,
+        has_left: impl FnOnce() -> bool,
+    ) {
         let mut held = self.lock();
+        if !has_left() {
+            return;
+        }
         match &mut held.share {
             Some(share) if is_uncounted => share.release_member_uncounted(member),
             Some(share) => share.release_member(member, self.terms(settings)),
@@ -190,19 +206,11 @@ impl ShareSlot {
         loop {
             let waiter = Waiter::new(1);
             self.waiters.wait_for_bytes(&waiter);
-            if self.is_settled() {
+            if self.lock().is_settled() {
                 return;
             }
             waiter.await;
         }
-    }
-
-    pub(super) fn is_settled(&self) -> bool {
-        self.held
-            .lock()
-            .share
-            .as_ref()
-            .is_none_or(|share| share.is_written() && share.dead_letters().is_empty())
     }
 
     /// Whether this broker still leads the partition in the slot's epoch.

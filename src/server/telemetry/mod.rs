@@ -1,7 +1,7 @@
 //! Client metrics (KIP-714): the subscriptions, and each client's latest push.
 //!
-//! The metrics appear on the broker's `/metrics` page, so clients push only if there is a metrics listener. The number
-//! of clients and their bytes are bounded; the least recently seen are evicted first.
+//! The metrics appear on the broker's `/metrics` page, so clients push only if there is a metrics listener. Only
+//! subscribed metrics are kept. The number of clients and their bytes are bounded; the least recently seen are evicted first.
 
 mod otlp;
 
@@ -139,13 +139,16 @@ impl Telemetry {
         if push.instance_id.is_reserved() {
             return Err(ErrorCode::InvalidRequest);
         }
-        self.state.lock().client(image, push.instance_id, facts, now_ms).0.admit(push, now_ms)?;
+        let mut state = self.state.lock();
+        let (client, wanted) = state.client(image, push.instance_id, facts, now_ms);
+        client.admit(push, now_ms)?;
+        drop(state);
         if push.metrics.is_empty() {
             return Ok(());
         }
         let codec = Codec::from_id(push.codec.unsigned_abs()).ok_or(ErrorCode::UnsupportedCompressionType)?;
         // Decoding can take milliseconds, so do it without the lock.
-        let samples = read(codec, push.metrics, bytes_max)?;
+        let samples = read(codec, push.metrics, bytes_max, &wanted)?;
         self.state.lock().keep(push.instance_id, samples);
         Ok(())
     }
@@ -176,7 +179,12 @@ impl Telemetry {
 }
 
 /// Decompresses and decodes a push.
-fn read(codec: Codec, metrics: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, Sample>, ErrorCode> {
+fn read(
+    codec: Codec,
+    metrics: &[u8],
+    bytes_max: usize,
+    wanted: &RequestedMetrics,
+) -> Result<BTreeMap<Series, Sample>, ErrorCode> {
     if metrics.len() > bytes_max {
         return Err(ErrorCode::TelemetryTooLarge);
     }
@@ -186,14 +194,14 @@ fn read(codec: Codec, metrics: &[u8], bytes_max: usize) -> Result<BTreeMap<Serie
             BatchError::DecompressedTooLarge { .. } => ErrorCode::TelemetryTooLarge,
             _ => ErrorCode::InvalidRecord,
         })?;
-    samples(&body, CLIENT_BYTES_MAX).map_err(|error| match error {
+    samples(&body, CLIENT_BYTES_MAX, |name| wanted.includes(name)).map_err(|error| match error {
         PushError::TooLarge(_) => ErrorCode::TelemetryTooLarge,
         PushError::Malformed(_) => ErrorCode::InvalidRecord,
     })
 }
 
 impl State {
-    /// Finds or creates the client, with its requested metrics. A changed subscription resets its timers.
+    /// Finds or creates the client, with its requested metrics. A changed subscription resets its timers and its series.
     fn client(
         &mut self,
         image: &Image,
@@ -216,6 +224,8 @@ impl State {
             client.subscription_id = subscription_id;
             client.interval_ms = i64::from(wanted.interval_ms);
             (client.asked_ms, client.pushed_ms) = (None, None);
+            self.bytes -= std::mem::take(&mut client.bytes);
+            client.series = Arc::default();
         }
         (client, wanted)
     }
@@ -322,13 +332,14 @@ impl Client {
         for (series, sample) in samples.iter_mut().filter(|(_, sample)| sample.is_delta) {
             sample.value += self.series.get(series).map_or(0.0, |before| before.value);
         }
+        self.bytes = samples.keys().map(Series::size_bytes).sum();
         // A push of deltas may omit unchanged counters.
         for (series, before) in self.series.iter().filter(|(_, before)| before.is_delta) {
-            if !samples.contains_key(series) {
+            if !samples.contains_key(series) && self.bytes + series.size_bytes() <= CLIENT_BYTES_MAX {
+                self.bytes += series.size_bytes();
                 samples.insert(series.clone(), *before);
             }
         }
-        self.bytes = samples.keys().map(Series::size_bytes).sum();
         self.series = Arc::new(samples);
     }
 }

@@ -129,12 +129,18 @@ pub(super) struct Sample {
     pub is_delta: bool,
 }
 
-/// Decodes a push whose samples may take up to `bytes_max` in memory.
-pub(super) fn samples(body: &[u8], bytes_max: usize) -> Result<BTreeMap<Series, Sample>, PushError> {
+/// Decodes the wanted metrics of a push. Their samples may take up to `bytes_max` in memory.
+pub(super) fn samples(
+    body: &[u8],
+    bytes_max: usize,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<Series, Sample>, PushError> {
     let (mut samples, mut bytes) = (BTreeMap::new(), 0);
     for pushed in MetricsData::decode(body)?.resources {
         let common = pushed.resource.map(|resource| labels(resource.attributes)).unwrap_or_default();
-        for metric in pushed.scopes.into_iter().flat_map(|scope| scope.metrics) {
+        for metric in
+            pushed.scopes.into_iter().flat_map(|scope| scope.metrics).filter(|it| is_wanted(&it.name))
+        {
             let (kind, is_delta, points) = match (metric.sum, metric.gauge) {
                 (Some(sum), _) if sum.is_monotonic => (Kind::Counter, sum.temporality == DELTA, sum.points),
                 (Some(sum), _) => (Kind::Gauge, sum.temporality == DELTA, sum.points),
@@ -200,6 +206,18 @@ pub(super) mod tests {
         KeyValue { key: key.to_owned(), value: Some(value) }
     }
 
+    /// A push of delta counters with these names.
+    pub fn deltas(names: impl Iterator<Item = String>) -> Vec<u8> {
+        let sum = Sum {
+            points: vec![Point { integer: Some(1), ..Point::default() }],
+            temporality: DELTA,
+            is_monotonic: true,
+        };
+        let metrics = names.map(|name| Metric { name, sum: Some(sum.clone()), gauge: None }).collect();
+        let resources = vec![ResourceMetrics { resource: None, scopes: vec![ScopeMetrics { metrics }] }];
+        MetricsData { resources }.encode_to_vec()
+    }
+
     /// A client's push: a counter with value `total`, and a custom gauge.
     pub fn push(total: i64, is_delta: bool) -> Vec<u8> {
         let point = Point {
@@ -226,7 +244,7 @@ pub(super) mod tests {
 
     #[test]
     fn names_and_labels_become_what_prometheus_takes() {
-        let samples = samples(&push(7, true), 1 << 20).unwrap();
+        let samples = samples(&push(7, true), 1 << 20, |_| true).unwrap();
         let labels = |pairs: &[(&str, &str)]| {
             pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
         };
@@ -244,7 +262,7 @@ pub(super) mod tests {
             ),
         ]);
         assert_eq!(samples, expected);
-        assert!(matches!(super::samples(b"\xff\xff", 1 << 20), Err(PushError::Malformed(_))));
-        assert!(matches!(super::samples(&push(7, true), 1_000), Err(PushError::TooLarge(_))));
+        assert!(matches!(super::samples(b"\xff\xff", 1 << 20, |_| true), Err(PushError::Malformed(_))));
+        assert!(matches!(super::samples(&push(7, true), 1_000, |_| true), Err(PushError::TooLarge(_))));
     }
 }

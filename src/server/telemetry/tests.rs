@@ -5,15 +5,19 @@ use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_record::compress;
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::otlp::tests::push as body;
+use super::otlp::tests::{deltas, push as body};
 use super::*;
 
 const MINUTE_MS: i64 = 60_000;
 
 /// An image in which every client pushes all of its metrics each minute.
 fn image() -> Image {
+    image_with("*")
+}
+
+fn image_with(metrics: &str) -> Image {
     let mut builder = Image::default().builder();
-    for (name, value) in [("metrics", "*"), ("interval.ms", "60000")] {
+    for (name, value) in [("metrics", metrics), ("interval.ms", "60000")] {
         let record = ConfigRecord {
             resource_type: ConfigResourceType::ClientMetrics.id(),
             resource_name: "all".into(),
@@ -126,4 +130,31 @@ fn clients_beyond_the_bounds_displace_those_that_were_silent_the_longest() {
     assert_eq!(telemetry.page(1), "");
     let state = telemetry.state.lock();
     assert_eq!((state.clients.len(), state.bytes), (CLIENTS_MAX, 0));
+}
+
+#[test]
+fn only_subscribed_metrics_are_kept() {
+    for (image, series) in
+        [(Image::default(), 0), (image_with("org.apache.kafka.producer."), 1), (image(), 2)]
+    {
+        let telemetry = Telemetry::default();
+        let granted = telemetry.ask(&image, Uuid::ZERO, &facts(), 0).unwrap();
+        telemetry.push(&image, &push_of(&granted, &body(7, false)), &facts(), 1 << 20, 0).unwrap();
+        assert_eq!(telemetry.page(0).matches("billing").count(), series);
+        // The subscription is deleted.
+        let _ = telemetry.ask(&Image::default(), granted.instance_id, &facts(), 1);
+        assert_eq!((telemetry.page(1).as_str(), telemetry.state.lock().bytes), ("", 0));
+    }
+}
+
+#[test]
+fn deltas_with_ever_new_names_stay_within_the_clients_limit() {
+    let telemetry = Telemetry::default();
+    let granted = ask(&telemetry, 0);
+    for minute in 1..=5 {
+        let body = deltas((0..3_000).map(|name| format!("m{minute}.{name}")));
+        send(&telemetry, &push_of(&granted, &body), minute * MINUTE_MS).unwrap();
+    }
+    assert!((CLIENT_BYTES_MAX / 2..=CLIENT_BYTES_MAX).contains(&telemetry.state.lock().bytes));
+    assert!(telemetry.page(5 * MINUTE_MS).contains("client_m5_2999{"));
 }

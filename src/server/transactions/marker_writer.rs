@@ -6,7 +6,6 @@
 
 use std::sync::Arc;
 
-use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::write_txn_markers_request::WritableTxnMarker;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::BatchBuilder;
@@ -84,7 +83,7 @@ fn append(
     index: i32,
     end: &EndOfTransaction,
 ) -> Result<(Arc<Partition>, Accepted), ErrorCode> {
-    let partition = core.partition(Authorized::by_broker(topic), index)?;
+    let partition = core.partition_as_broker(topic, index)?;
     let appended = partition.append_by(end.writer, &end.batch, Acks::All, -1, core.clock.now_ms());
     let accepted = appended.map_err(|error| {
         core.note_failure(&partition, &error);

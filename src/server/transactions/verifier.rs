@@ -10,10 +10,8 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use klamm_coordinator::Client;
 use klamm_coordinator::transactions::{Request, Response, Shard};
 use klamm_metadata::Image;
-use klamm_metadata::authorization::Authorized;
 use klamm_protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnRequest, AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -208,8 +206,7 @@ async fn ask_own(
 ) -> Result<AddPartitionsToTxnResult, ErrorCode> {
     let id = transaction.transactional_id.clone();
     let request = Request::AddPartitions { transaction, unauthorized: Vec::new() };
-    let (client, version) = (Client::default(), *AddPartitionsToTxnRequest::VERSIONS.end());
-    let asking = transactions.ask(Ok(Authorized::by_broker(&id)), client, version, request);
+    let asking = transactions.ask_as_broker(&id, *AddPartitionsToTxnRequest::VERSIONS.end(), request);
     match asking.outcome().await? {
         Response::AddPartitions(result) => Ok(result),
         _ => Err(ErrorCode::UnknownServerError),

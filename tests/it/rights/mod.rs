@@ -68,3 +68,19 @@ fn transactional() -> Bytes {
     builder.append(now_ms(), None, Some(b"x"), []);
     builder.build().unwrap()
 }
+
+/// The compiler cannot tell a handler from the broker's own work, which is in the same crate.
+#[test]
+fn no_handler_grants_itself_rights() {
+    let mut paths = vec![std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server/handlers")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let text = std::fs::read_to_string(&path).unwrap();
+        for bypass in ["Authorization::ALL", "partition_as_broker(", "ask_as_broker(", "partitions.topic("] {
+            assert!(!text.contains(bypass), "{} uses {bypass}: use Call::authorization", path.display());
+        }
+    }
+}

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_metadata::authorization::{Authorization, Authorized};
+use klamm_metadata::Authorization;
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::{
@@ -53,7 +53,11 @@ const ANY_EPOCH: i32 = -1;
 
 /// Appends immediately, or queues behind earlier requests that are waiting.
 pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result<Reply, DecodeError> {
-    let request: ProduceRequest = call.decode()?;
+    let request = call.decode()?;
+    Ok(handle_decoded(broker, session, call, request))
+}
+
+fn handle_decoded(broker: &Arc<Broker>, session: &Session, call: Call, request: ProduceRequest) -> Reply {
     let mut job = Job::new(broker, call, &request);
     drop(request);
     let turn = match job.turn(broker, session) {
@@ -61,13 +65,13 @@ pub fn handle(broker: &Arc<Broker>, session: &mut Session, call: Call) -> Result
         None => {
             job.append(broker);
             if !job.is_unverified() {
-                return Ok(job.acknowledge(broker));
+                return job.acknowledge(broker);
             }
             session.intake.hold(job.partition_keys(|part| matches!(part.state, State::Unverified(_))))
         }
     };
     let broker = Arc::clone(broker);
-    Ok(Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.answered().await })))
+    Reply::Later(Box::pin(async move { job.append_in_turn(&broker, turn).await.answered().await }))
 }
 
 /// A requested topic that the client is authorized to write to.
@@ -225,8 +229,8 @@ impl Job {
         for at in 0..self.parts.len() {
             if let State::Expected(batch) = &self.parts[at].state {
                 let (name, _) = &self.topics[self.parts[at].topic];
-                // Authorized when the request arrived.
-                let partition = broker.core.partition(Authorized::by_broker(name), self.parts[at].index);
+                let name = self.call.authorization.topic(Operation::Write, name).map_err(ErrorCode::from);
+                let partition = name.and_then(|name| broker.core.partition(name, self.parts[at].index));
                 self.parts[at].state = match partition {
                     Ok(partition) => self.walk(broker, &partition, batch),
                     Err(code) => State::Refused(code.into()),

@@ -2,29 +2,37 @@
 //! read together. They share the partition lookup, one write and one flush, and each gets the
 //! result that it would get alone.
 //!
-//! There is no lingering: a single request is a run too.
+//! There is no lingering: a single request is a run too. A Produce request that cannot be part of a run takes the general
+//! path from here, so that none is decoded twice. The exception is a client with a quota, which is charged for each request.
 
 use std::borrow::Cow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_metadata::Authorization;
 use klamm_net::frames::Frames;
 use klamm_net::{Answer, Peer, Reply, Served};
 use klamm_protocol::frame::RequestHeader;
 use klamm_protocol::messages::produce_request::ProduceRequest;
-use klamm_protocol::{ApiKey, Decoder, Message as _, Str};
+use klamm_protocol::{ApiKey, Decoder, ErrorCode, Message as _, Str};
 use klamm_record::BatchHeader;
-use klamm_replication::{Accepted, Durability, Partition, PartitionError, Topic, Writer};
+use klamm_replication::{Accepted, Durability, Partition, PartitionError, Writer};
 use klamm_security::authorization::Operation;
 use klamm_types::{Uuid, duration_of_ms};
 
 use super::check::Check;
-use super::{ANY_EPOCH, Job, Part, State, TOPIC_IDS_FROM, acks_of, counted};
+use super::{ANY_EPOCH, Job, Part, State, TOPIC_IDS_FROM, acks_of, counted, handle_decoded};
 use crate::broker::Broker;
+use crate::core::UncheckedTopic;
 use crate::core::acknowledgement::until_safe;
 use crate::core::error_map::Failure;
-use crate::request::call::Call;
+use crate::request::call::{Call, is_admin_client};
 use crate::request::session::Session;
+
+struct Decoded {
+    header: RequestHeader,
+    request: ProduceRequest,
+}
 
 /// A non-transactional Produce request with one batch for one partition.
 struct SingleBatch {
@@ -50,82 +58,133 @@ struct Target {
 struct Run {
     peer: Arc<Peer>,
     target: Target,
-    topic: Arc<Topic>,
     partition: Arc<Partition>,
     /// Correlation id and result, in request order.
     outcomes: Vec<(i32, Result<Accepted, Failure>)>,
 }
 
-/// Handles the run at the front of `frames`. Returns `None`, having done nothing, if the first frame needs
+/// Handles the Produce requests at the front of `frames`. Returns `None`, having done nothing, if the first frame needs
 /// [`super::handle`] or another handler.
-pub fn serve(broker: &Arc<Broker>, session: &Session, mut frames: Frames) -> Option<Vec<Served>> {
-    if !session.allows_fast_path() {
-        return None;
+pub fn serve(broker: &Arc<Broker>, session: &mut Session, mut frames: Frames) -> Option<Vec<Served>> {
+    let mut next = Some(read(session, &mut frames)?);
+    let mut served = Vec::new();
+    while let Some(decoded) = next.take() {
+        let call = decoded.call(broker, &session.peer);
+        let Some((first, topic)) =
+            decoded.single_batch().and_then(|it| it.target.topic(broker).map(|topic| (it, topic)))
+        else {
+            served.push(Served { frames: 1, reply: handle_decoded(broker, session, call, decoded.request) });
+            next = read(session, &mut frames);
+            continue;
+        };
+        let mut run = match Run::begin(&call, topic, &first.target) {
+            Ok(run) => run,
+            Err(failure) => {
+                let answer = first.target.job(call, State::Refused(failure)).answer(broker);
+                served.push(Served { frames: 1, reply: Reply::Now(answer) });
+                break;
+            }
+        };
+        let mut requests = Vec::with_capacity(8);
+        requests.push(first);
+        loop {
+            next = read(session, &mut frames);
+            let single = next.as_ref().and_then(Decoded::single_batch);
+            let Some(single) = single.filter(|single| single.target == requests[0].target) else { break };
+            requests.push(single);
+        }
+        run.take(broker, &call.authorization, &requests);
+        if run.outcomes.len() < requests.len() {
+            next = None;
+        }
+        run.reply(broker, &mut served);
     }
-    let first = read(frames.next()?).filter(|first| (-1..=1).contains(&first.target.acks))?;
-    let mut run = Run::begin(broker, session, &first.target)?;
-    let mut requests = Vec::with_capacity(8);
-    let target = first.target.clone();
-    requests.push(first);
-    while let Some(next) = frames.next().and_then(read).filter(|next| next.target == target) {
-        requests.push(next);
-    }
-    run.take(broker, &requests);
-    Some(run.replies(broker))
+    Some(served)
 }
 
 /// `None` for any other request, and for a malformed one: the general path reports those.
-fn read(frame: Bytes) -> Option<SingleBatch> {
-    if !frame.starts_with(&ApiKey::Produce.key().to_be_bytes()) {
-        return None;
-    }
+fn read(session: &mut Session, frames: &mut Frames) -> Option<Decoded> {
+    let frame = frames.next().filter(|frame| frame.starts_with(&ApiKey::Produce.key().to_be_bytes()))?;
     let mut decoder = Decoder::new(frame);
-    let RequestHeader { api_version: version, correlation_id, .. } =
-        RequestHeader::decode(&mut decoder).ok()?;
-    if !ApiKey::Produce.api().versions().contains(&version) {
+    let header = RequestHeader::decode(&mut decoder).ok()?;
+    let is_supported = ApiKey::Produce.api().versions().contains(&header.api_version);
+    if !is_supported || !session.allows_fast_path(header.client_id.as_deref().unwrap_or_default()) {
         return None;
     }
-    let request = ProduceRequest::decode(&mut decoder, version).ok()?;
-    let ([topic], None) = (request.topic_data.as_slice(), &request.transactional_id) else { return None };
-    let [partition] = topic.partition_data.as_slice() else { return None };
-    let batch = partition.records.as_ref()?.inline()?.clone();
-    let target = Target {
-        version,
-        acks: request.acks,
-        timeout_ms: request.timeout_ms,
-        topic: topic.name.clone(),
-        topic_id: topic.topic_id,
-        partition: partition.index,
-    };
-    let is_plain = BatchHeader::parse(&batch).is_ok_and(|header| !header.is_transactional());
-    is_plain.then_some(SingleBatch { correlation_id, target, batch })
+    let request = ProduceRequest::decode(&mut decoder, header.api_version).ok()?;
+    Some(Decoded { header, request })
+}
+
+impl Decoded {
+    fn call(&self, broker: &Broker, peer: &Arc<Peer>) -> Call {
+        let mut call =
+            Call::without_frame(ApiKey::Produce, self.header.api_version, self.header.correlation_id, peer);
+        call.from_admin_client = is_admin_client(&self.header);
+        call.authorize_with(broker.authorizer.as_ref(), || broker.core.controller.image());
+        call
+    }
+
+    fn single_batch(&self) -> Option<SingleBatch> {
+        let Self { header, request } = self;
+        let ([topic], None) = (request.topic_data.as_slice(), &request.transactional_id) else { return None };
+        let [partition] = topic.partition_data.as_slice() else { return None };
+        let batch = partition.records.as_ref()?.inline()?.clone();
+        let target = Target {
+            version: header.api_version,
+            acks: request.acks,
+            timeout_ms: request.timeout_ms,
+            topic: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partition: partition.index,
+        };
+        let is_plain = BatchHeader::parse(&batch).is_ok_and(|header| !header.is_transactional());
+        let single = SingleBatch { correlation_id: header.correlation_id, target, batch };
+        (is_plain && (-1..=1).contains(&request.acks)).then_some(single)
+    }
+}
+
+impl Target {
+    /// `None` unless the partition is on this broker and not internal.
+    fn topic(&self, broker: &Broker) -> Option<UncheckedTopic> {
+        let topic = match self.version {
+            ..TOPIC_IDS_FROM => broker.core.unchecked_topic(&self.topic),
+            _ => broker.core.topic_by_id(self.topic_id),
+        };
+        topic.filter(|topic| topic.has_ordinary_partition(self.partition))
+    }
+
+    fn job(&self, call: Call, state: State) -> Job {
+        Job {
+            call,
+            transactional_id: None,
+            acks: self.acks,
+            timeout: duration_of_ms(self.timeout_ms),
+            topics: vec![(self.topic.clone(), self.topic_id)],
+            parts: vec![Part { topic: 0, index: self.partition, state }],
+        }
+    }
 }
 
 impl Run {
-    /// `None` unless the partition is on this broker and not internal.
-    fn begin(broker: &Broker, session: &Session, target: &Target) -> Option<Self> {
-        // Each request is authorized separately later, as the audit log expects.
-        let topic = match target.version {
-            ..TOPIC_IDS_FROM => broker.core.partitions.topic(&target.topic),
-            _ => broker.core.partitions.topic_by_id(target.topic_id),
-        };
-        let topic = topic.filter(|topic| !topic.name.is_internal())?;
-        let partition = Arc::clone(topic.partition(target.partition)?);
-        let peer = Arc::clone(&session.peer);
+    /// Authorizes the first request.
+    fn begin(call: &Call, topic: UncheckedTopic, target: &Target) -> Result<Self, Failure> {
+        let topic = topic.for_client(&call.authorization, Operation::Write, 1)?;
+        let partition = Arc::clone(topic.partition(target.partition).ok_or(ErrorCode::NotLeaderOrFollower)?);
         // The name is a slice of the frame, which a waiting run must not keep alive.
         let target = Target { topic: topic.text.clone(), ..*target };
-        Some(Self { peer, target, topic, partition, outcomes: Vec::new() })
+        Ok(Self { peer: Arc::clone(&call.peer), target, partition, outcomes: Vec::new() })
     }
 
     /// Appends the batches in order. The first one that fails validation ends the run.
-    fn take(&mut self, broker: &Broker, requests: &[SingleBatch]) {
-        let mut call = Call::without_frame(ApiKey::Produce, self.target.version, 0, &self.peer);
-        call.authorize_with(broker.authorizer.as_ref(), || broker.core.controller.image());
+    fn take(&mut self, broker: &Broker, authorization: &Authorization, requests: &[SingleBatch]) {
         let now_ms = broker.core.clock.now_ms();
         let check = Check::new(&broker.schemas, &self.partition, self.target.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
         let refusal = requests.iter().try_for_each(|request| {
-            call.authorization.topic_with(Operation::Write, &self.topic.text, 1)?;
+            if !batches.is_empty() {
+                // The audit log has an entry for each request.
+                authorization.topic(Operation::Write, &self.target.topic)?;
+            }
             batches.push(check.batch(&request.batch)?.0);
             Ok::<_, Failure>(())
         });
@@ -159,13 +218,15 @@ impl Run {
 
     /// Followers may replicate the start of a run and never its end, so each request that waits for them gets its own
     /// reply.
-    fn replies(mut self, broker: &Arc<Broker>) -> Vec<Served> {
+    fn reply(mut self, broker: &Arc<Broker>, replies: &mut Vec<Served>) {
         let served = |run: Self| Served { frames: run.outcomes.len(), reply: run.acknowledge(broker) };
         if !self.durabilities().any(|durability| durability.must_commit) {
-            return vec![served(self)];
+            return replies.push(served(self));
         }
         let outcomes = std::mem::take(&mut self.outcomes);
-        outcomes.into_iter().map(|outcome| served(Self { outcomes: vec![outcome], ..self.clone() })).collect()
+        replies.extend(
+            outcomes.into_iter().map(|outcome| served(Self { outcomes: vec![outcome], ..self.clone() })),
+        );
     }
 
     fn durabilities(&self) -> impl Iterator<Item = &Durability> {
@@ -209,18 +270,11 @@ impl Run {
     }
 
     fn job(&self, correlation_id: i32, outcome: &Result<Accepted, Failure>) -> Job {
-        let Target { version, acks, timeout_ms, topic_id, partition: index, .. } = self.target;
         let state = match outcome {
             Ok(accepted) => State::Appended(Arc::clone(&self.partition), *accepted),
             Err(failure) => State::Refused(failure.clone()),
         };
-        Job {
-            call: Call::without_frame(ApiKey::Produce, version, correlation_id, &self.peer),
-            transactional_id: None,
-            acks,
-            timeout: duration_of_ms(timeout_ms),
-            topics: vec![(self.topic.text.clone(), topic_id)],
-            parts: vec![Part { topic: 0, index, state }],
-        }
+        self.target
+            .job(Call::without_frame(ApiKey::Produce, self.target.version, correlation_id, &self.peer), state)
     }
 }

@@ -141,7 +141,8 @@ impl Fetch {
             parts: BTreeMap::new(),
             room: ResponseSpace { bytes, is_empty: true },
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(bytes),
-            records_max: request.max_records.into(),
+            // Unlike a small limit, which the first batch may exceed, a limit of 0 acquires nothing.
+            records_max: if request.max_bytes == 0 { 0 } else { request.max_records.into() },
             batch_size: request.batch_size.into(),
             is_strict: request.share_acquire_mode == RECORD_LIMIT,
         };
@@ -165,11 +166,17 @@ impl Fetch {
         for topic in &request.forgotten_topics_data {
             forgotten.extend(topic.partitions.iter().map(|index| (topic.topic_id, *index)));
         }
-        let all = shares.update(&self.turn, &added, &forgotten)?;
+        let Some(all) = shares.update(&self.turn, &added, &forgotten)? else {
+            // Respond at once. The errors make the member refresh its metadata.
+            let errors = added.into_iter().map(|id| (id, find(shares, call, &self.turn, id).err()));
+            self.parts.extend(errors.map(|(id, failure)| (id, Part { failure, ..Part::default() })));
+            return Ok(());
+        };
         if request.is_renew_ack {
             return Ok(());
         }
-        let named = added.into_iter().filter(|id| all.binary_search(id).is_ok());
+        // As in Kafka, the response to a request for no records has only the partitions with an error.
+        let named = added.into_iter().filter(|id| self.records_max != 0 && all.binary_search(id).is_ok());
         self.parts.extend(named.map(|id| (id, Part::default())));
         for id in all {
             match find(shares, call, &self.turn, id) {

@@ -95,7 +95,11 @@ impl Fixture {
     pub(in crate::group) fn send(&mut self, version: i16, request: Request) -> (Token, Option<Response>) {
         self.next_token += 1;
         let token = Token(self.next_token);
-        let client = Client { id: "client".into(), host: "/127.0.0.1".into(), ..Client::default() };
+        let client = Client {
+            id: "client".into(),
+            host: "/127.0.0.1".into(),
+            authorization: klamm_metadata::Authorization::ALL,
+        };
         let request = self.with_planted_bug(request);
         self.overlook_owners();
         let effects = self
