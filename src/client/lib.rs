@@ -22,6 +22,7 @@ mod coordinator;
 mod error;
 #[cfg(test)]
 mod fake;
+pub mod files;
 mod lag;
 mod membership;
 mod metadata;

@@ -21,9 +21,6 @@ mod shutdown;
 mod start;
 
 pub use bootstrap::certificates::{BootstrapCertificates, BootstrapCertificatesError};
-pub use bootstrap::client_files::{
-    ClientCertificate, ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls,
-};
 pub use bootstrap::secret::{PasswordSecrets, SecretError};
 pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
 pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};

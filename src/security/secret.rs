@@ -18,6 +18,12 @@ impl Secret {
         Self(text.into())
     }
 
+    /// 32 random letters, digits, `-` and `_`.
+    #[must_use]
+    pub fn random() -> Self {
+        Self(URL_SAFE_NO_PAD.encode(klamm_types::random::bytes::<PASSWORD_BYTES>()))
+    }
+
     #[must_use]
     pub fn reveal(&self) -> &str {
         &self.0

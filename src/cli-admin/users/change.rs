@@ -24,6 +24,7 @@ use super::{ScramMechanism, name, of_cluster, of_target};
 Examples:
   klamm users add anna
   klamm users add anna --password-file FILE
+  klamm users add bert --generate --client-files bert -F data/client.properties
   openssl rand -base64 24 | tee anna.password | klamm users add anna")]
 pub(super) struct AddArgs {
     /// User name
@@ -51,7 +52,8 @@ pub(super) struct AddArgs {
 #[command(after_help = "\
 Examples:
   klamm users passwd anna
-  klamm users passwd anna --password-file FILE")]
+  klamm users passwd anna --password-file FILE
+  klamm users passwd anna --generate --client-files data -F data/client.properties")]
 pub(super) struct PasswdArgs {
     /// User name
     #[arg(value_name = "USER")]
@@ -89,6 +91,7 @@ pub(super) struct DeleteArgs {
 
 pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
+    let files = args.password.plan_files((&args.user, &password), &args.connection, output)?;
     args.connection.for_writing(output, async |cluster, output| {
         let user = &args.user;
         if of_cluster(&cluster).await?.contains_key(user) {
@@ -98,6 +101,9 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
             set(&cluster, user, *hash, &password, args.iterations).await?;
         }
         output.info(format_args!("user {user} added"));
+        if let Some(files) = files {
+            files.write(&args.mechanism.iter().map(|mechanism| mechanism.0).collect::<Vec<_>>(), output)?;
+        }
         Ok(Exit::Done)
     })
 }
@@ -105,15 +111,19 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
 /// Replaces the password for each mechanism that the user has a credential for.
 pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let Some(password) = args.password.read(output)? else { return Ok(Exit::Interrupted) };
+    let files = args.password.plan_files((&args.user, &password), &args.connection, output)?;
     args.connection.for_changing(output, async |cluster, output| {
         let user = &args.user;
         let Some(mechanisms) = of_cluster(&cluster).await?.remove(user) else {
             bail!("user {user} does not exist: 'klamm users add {user}' adds it");
         };
-        for (hash, iterations) in mechanisms {
+        for (&hash, iterations) in &mechanisms {
             set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
         }
         output.info(format_args!("password of {user} changed"));
+        if let Some(files) = files {
+            files.write(&mechanisms.into_keys().collect::<Vec<_>>(), output)?;
+        }
         Ok(Exit::Done)
     })
 }

@@ -2,6 +2,7 @@
 //! cluster.
 
 mod change;
+mod client_files;
 mod password;
 mod show;
 

@@ -5,11 +5,15 @@ use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
+use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
+use klamm_client::files::ClientLogin;
 use klamm_security::Secret;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
+
+use super::client_files::Planned;
 
 /// `#[command(flatten)] password: Source`
 #[derive(Debug, Clone, clap::Args)]
@@ -17,11 +21,34 @@ pub(super) struct Source {
     /// Read the password from the first line of a file; - is standard input
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+
+    /// Generate a random password, which only the client files will contain
+    #[arg(long, conflicts_with = "password_file", requires = "client_files")]
+    generate: bool,
+
+    /// Write client-USER.properties and librdkafka-USER.properties into DIR, with the user's credentials and this command's
+    /// address and trusted certificates
+    #[arg(long, value_name = "DIR")]
+    client_files: Option<PathBuf>,
 }
 
 impl Source {
+    /// The files for `--client-files`, if it is given.
+    pub(super) fn plan_files(
+        &self,
+        (user, password): (&str, &Secret),
+        connection: &Connection,
+        output: &mut Output,
+    ) -> anyhow::Result<Option<Planned>> {
+        let login = ClientLogin { user: user.to_owned(), password: password.clone() };
+        self.client_files.as_ref().map(|folder| Planned::new(folder, login, connection, output)).transpose()
+    }
+
     /// `None` if the user interrupted the prompt.
     pub(super) fn read(&self, output: &mut Output) -> anyhow::Result<Option<Secret>> {
+        if self.generate {
+            return Ok(Some(Secret::random()));
+        }
         let text = match &self.password_file {
             Some(path) => text_file::read(path)?,
             None if io::stdin().is_terminal() => {

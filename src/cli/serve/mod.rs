@@ -28,6 +28,7 @@ use klamm_cli_base::args::parse_property;
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
+use klamm_client::files::{ClientCertificate, ClientFiles};
 use klamm_config::{
     BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, SecurityProtocol, properties,
 };
@@ -35,10 +36,9 @@ use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
-    ClientCertificate, ClientEndpoints, ClientFiles, NodeOptions, PasswordSecrets, Ready, RunningNode,
-    StopError,
+    NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
-use klamm_storage::disk::return_large_allocations;
+use klamm_storage::disk::{replace_file, return_large_allocations};
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
 
@@ -405,10 +405,11 @@ async fn complete(broker: &mut RunningNode, own: &mut Startup) -> anyhow::Result
 impl Startup {
     /// Writes the client properties files, and prints how to use them.
     fn write_client_files(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
-        let Some(endpoints) = ClientEndpoints::of(broker, self.tls.is_some(), self.users.is_some()) else {
+        let Some((listener, endpoints)) = broker.client_endpoints(self.tls.is_some(), self.users.is_some())
+        else {
             return Ok(());
         };
-        let of_tls = |tls: &BootstrapCertificates| tls.for_clients(self.listeners.get(&endpoints.listener));
+        let of_tls = |tls: &BootstrapCertificates| tls.for_clients(self.listeners.get(&listener));
         let client = self.tls.as_ref().map(of_tls).transpose()?;
         let (files, needs) = match (&self.users, &self.tls) {
             (None, None) => return Ok(()),
@@ -422,7 +423,7 @@ impl Startup {
             }
             (None, Some(_)) => {
                 let files = ClientFiles::of(&self.folder, None);
-                files.write(&endpoints, client.as_ref(), None)?;
+                files.write(&endpoints, client.as_ref(), None, replace_file)?;
                 (files, "TLS")
             }
         };

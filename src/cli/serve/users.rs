@@ -7,6 +7,7 @@ use std::path::Path;
 use anyhow::Context as _;
 use klamm_cli_base::exit::{bad_file, usage};
 use klamm_cli_base::text_file;
+use klamm_client::files::ClientFiles;
 use klamm_config::NODE_USER;
 use klamm_security::Secret;
 
@@ -63,7 +64,7 @@ fn password(
     if password.is_empty() {
         return Err(bad_file(format!("--user {name}: the password is empty")));
     }
-    if password.trim() != password || password.contains(|c: char| c.is_control() || c == '\\') {
+    if !ClientFiles::can_hold(password) {
         return Err(bad_file(format!(
             "--user {name}: the password begins or ends with white space, or contains a backslash or a control character, so clients would read \
             a different one from their files"

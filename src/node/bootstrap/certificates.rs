@@ -16,17 +16,17 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
+use klamm_client::files::{ClientCertificate, ClientTls};
 use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
+use klamm_storage::disk::{create_secret_file, replace_file};
 use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
 use tracing::warn;
 
-use super::client_files::{ClientCertificate, ClientTls};
-use super::files::{create_once, replace};
 use super::secret::{self, AUTHORITY_HEAD, PasswordSecrets, SecretError};
 use crate::start::host_name;
 
@@ -92,7 +92,7 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let public = &self.certificates.authority;
         if fs::read_to_string(public).ok().as_deref() != Some(authority.certificate()) {
-            replace(public, authority.certificate(), 0o644).map_err(at(public))?;
+            replace_file(public, authority.certificate(), 0o644).map_err(at(public))?;
         }
         let (node, hosts) = (&self.certificates.node, hosts(config, addresses_of_machine));
         let known = fs::read_to_string(node).unwrap_or_default();
@@ -100,7 +100,7 @@ impl BootstrapCertificates {
             if let Some(folder) = node.parent() {
                 fs::create_dir_all(folder).map_err(at(folder))?;
             }
-            replace(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
+            replace_file(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
         Ok(())
     }
@@ -129,7 +129,7 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let path = self.folder.join("client.pem");
         if !authority.still_holds(&fs::read_to_string(&path).unwrap_or_default(), &[], now_ms) {
-            replace(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600).map_err(at(&path))?;
+            replace_file(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600).map_err(at(&path))?;
         }
         Ok(path)
     }
@@ -149,7 +149,7 @@ impl BootstrapCertificates {
             let secret = self.folder.join(secret::FILE);
             secret::create(&secret).map_err(at(&secret))?;
             let (_, text) = Authority::generate(now_ms)?;
-            create_once(&path, &format!("{AUTHORITY_HEAD}{text}")).map_err(at(&path))?;
+            create_secret_file(&path, &format!("{AUTHORITY_HEAD}{text}")).map_err(at(&path))?;
         }
         fs::read_to_string(&path).map_err(at(&path))
     }

@@ -2,8 +2,7 @@
 //! properties files with which clients connect.
 
 pub(crate) mod certificates;
-pub(crate) mod client_files;
-mod files;
+mod endpoints;
 pub(crate) mod secret;
 pub(crate) mod topics;
 pub(crate) mod users;

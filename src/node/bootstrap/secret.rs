@@ -9,11 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klamm_security::Secret;
-use klamm_types::random;
+use klamm_storage::disk::create_secret_file;
 use thiserror::Error;
 use tracing::warn;
-
-use super::files::create_once;
 
 pub(super) const FILE: &str = "cluster.secret";
 /// The first line of an authority that has a secret.
@@ -46,7 +44,7 @@ impl PasswordSecrets {
     /// For a node that shares its passwords with no other.
     #[must_use]
     pub fn random() -> Self {
-        Self { current: random_secret(), legacy: None }
+        Self { current: Secret::random(), legacy: None }
     }
 
     /// Reads the secret in `folder`. `is_shared`: this node authenticates to others with a derived password.
@@ -59,7 +57,7 @@ impl PasswordSecrets {
             (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(SecretError::File { path, error });
             }
-            _ if !is_shared => random_secret(),
+            _ if !is_shared => Secret::random(),
             (_, None) => return Err(SecretError::Missing(path.display().to_string())),
             (_, Some(legacy)) => {
                 warn!(
@@ -88,15 +86,11 @@ impl PasswordSecrets {
 
 /// Creates the secret at `path`, unless there is one.
 pub(super) fn create(path: &Path) -> io::Result<()> {
-    create_once(path, &format!("{}\n", random_secret().reveal()))
+    create_secret_file(path, &format!("{}\n", Secret::random().reveal()))
 }
 
 fn derive(secret: &Secret, user: &str) -> Secret {
     secret.password_for(&format!("user {user}"))
-}
-
-fn random_secret() -> Secret {
-    Secret::new(random::bytes::<32>().map(|byte| format!("{byte:02x}")).concat())
 }
 
 /// A copy of a file may have different line endings.

@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use klamm_client::files::{ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls};
 use klamm_config::NODE_USER;
 use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
@@ -15,11 +16,11 @@ use klamm_protocol::messages::alter_user_scram_credentials_request::{
 use klamm_security::Secret;
 use klamm_security::scram::{Credential, Hash, ITERATIONS, salted_password};
 use klamm_server::RunningBroker;
+use klamm_storage::disk::replace_file;
 use klamm_types::random;
 use thiserror::Error;
 use tracing::{info, warn};
 
-use super::client_files::{ClientEndpoints, ClientFiles, ClientFilesError, ClientLogin, ClientTls};
 use super::secret::PasswordSecrets;
 use crate::running::RunningNode;
 
@@ -137,7 +138,7 @@ impl BootstrapUsers {
         tls: Option<&ClientTls>,
     ) -> Result<Option<ClientFiles>, ClientFilesError> {
         for ResolvedUser { login, files, .. } in &self.users {
-            files.write(endpoints, tls, Some(login))?;
+            files.write(endpoints, tls, Some((login, Hash::Sha512)), replace_file)?;
         }
         Ok(self.users.iter().find(|user| !user.is_outdated).map(|user| user.files.clone()))
     }

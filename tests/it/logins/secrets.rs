@@ -101,3 +101,44 @@ fn a_node_that_has_the_authority_without_its_secret_is_refused() {
     let (status, said) = nodes.fails(node);
     assert!(!status.success() && said.contains("cluster.secret is missing"), "{said}");
 }
+
+#[test]
+fn users_add_and_passwd_write_client_files_that_log_in() {
+    let folder = tempfile::tempdir().unwrap();
+    let [dir, berts] = ["data", "bert"].map(|name| folder.path().join(name));
+    let server = Server::start_by(&dir, &FLAGS);
+    let as_anna = |arguments: &[&str], files: &Path| {
+        run(klamm()
+            .arg("users")
+            .args(arguments)
+            .arg("--client-files")
+            .arg(files)
+            .arg("-F")
+            .arg(dir.join("client.properties")))
+    };
+    as_anna(&["add", "bert", "--generate", "--mechanism", "SCRAM-SHA-256"], &berts).well();
+    let first = password_in(&dir);
+    for name in ["client-bert.properties", "librdkafka-bert.properties"] {
+        let file = berts.join(name);
+        run(klamm().args(["topics", "list", "-F"]).arg(&file)).well();
+        let denied = run(klamm().args(["topics", "create", "t", "-F"]).arg(&file)).failed(1);
+        assert!(denied.contains("User:bert"), "{denied}");
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(!fs::read_to_string(&file).unwrap().contains(&first));
+    }
+    as_anna(&["add", "../carl", "--generate"], &berts).failed(2);
+    run(klamm()
+        .args(["users", "add", "carl", "--generate", "-d"])
+        .arg(&dir)
+        .arg("--client-files")
+        .arg(&berts))
+    .failed(2);
+
+    // The files of the first --user have no name in theirs, and the next start keeps them.
+    as_anna(&["passwd", "anna", "--generate"], &dir).well();
+    let second = password_in(&dir);
+    assert!(!logs_in(&dir, "anna", &first) && logs_in(&dir, "anna", &second));
+    server.stop();
+    assert!(!Server::start_by(&dir, &FLAGS).stop().contains("different password"));
+    assert_eq!(password_in(&dir), second);
+}

@@ -1,11 +1,11 @@
-//! Writes files that hold keys or passwords.
+//! Writes small files atomically and with a given mode, such as those that hold keys or passwords.
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
-use klamm_storage::disk::open_keeping_owner;
+use super::open_keeping_owner;
 
 /// Creates a file that has `mode` before its first byte is written.
 fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
@@ -18,14 +18,14 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 }
 
 /// Replaces a file atomically.
-pub(super) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+pub fn replace_file(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let draft = path.with_extension(format!("{}.new", std::process::id()));
     write(&draft, text, mode)?;
     fs::rename(&draft, path)
 }
 
 /// Creates a secret file atomically, unless it exists. If several processes race, the first one wins.
-pub(super) fn create_once(path: &Path, text: &str) -> io::Result<()> {
+pub fn create_secret_file(path: &Path, text: &str) -> io::Result<()> {
     let draft = path.with_extension(format!("{}.new", std::process::id()));
     write(&draft, text, 0o600)?;
     let linked = fs::hard_link(&draft, path);

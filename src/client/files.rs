@@ -12,16 +12,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use klamm_config::{SecurityProtocol, properties};
-use klamm_metadata::BrokerEndpoint;
-use klamm_security::{Secret, jaas};
+use klamm_security::scram::Hash;
+use klamm_security::{Mechanism, Secret, jaas};
 use thiserror::Error;
 
-use super::files::replace;
-use crate::running::RunningNode;
-use crate::start::endpoint_address;
-
-/// The mechanism that the files name; the users have credentials for SCRAM-SHA-256 too.
-const MECHANISM: &str = "SCRAM-SHA-512";
+/// Replaces a file with this text and mode.
+pub type ReplaceFile = fn(&Path, &str, u32) -> io::Result<()>;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientLogin {
@@ -35,7 +31,6 @@ pub struct ClientEndpoints {
     /// `HOST:PORT,…`: every broker that is known, so that clients find the cluster while one of them is down.
     pub bootstrap: String,
     pub protocol: SecurityProtocol,
-    pub listener: String,
 }
 
 #[derive(Debug, Clone)]
@@ -69,33 +64,6 @@ pub struct ClientFilesError {
     error: io::Error,
 }
 
-impl ClientEndpoints {
-    /// The addresses of the listener of `node` that has TLS and SASL as requested. `None` if there is no such listener.
-    #[must_use]
-    pub fn of(node: &RunningNode, has_tls: bool, has_login: bool) -> Option<Self> {
-        let protocol = SecurityProtocol::with(has_tls, has_login);
-        let core = node.broker()?.core();
-        let (image, id) = (core.image(), core.id.0);
-        let endpoints = image.broker(id)?.endpoints.iter();
-        let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
-        // Prefer TCP: not all clients support Unix sockets.
-        let own = fitting.min_by_key(|endpoint| endpoint.port == 0)?;
-        // The metadata of a standalone node may still list the brokers of a former cluster.
-        let is_alone = !core.controller.is_member();
-        // Sorted by id, so that all nodes write the same list.
-        let brokers = image.brokers().values().filter(|broker| !is_alone || broker.id == id);
-        let mut addresses: Vec<String> = Vec::new();
-        for broker in brokers {
-            let is_alike = |endpoint: &&BrokerEndpoint| {
-                endpoint.name == own.name && endpoint.security_protocol == own.security_protocol
-            };
-            let address = broker.endpoints.iter().find(is_alike).map(endpoint_address);
-            addresses.extend(address.filter(|address| !addresses.contains(address)));
-        }
-        Some(Self { bootstrap: addresses.join(","), protocol, listener: own.name.clone() })
-    }
-}
-
 impl ClientFiles {
     /// The files of the first client have no `name` in theirs.
     #[must_use]
@@ -105,6 +73,23 @@ impl ClientFiles {
             java: folder.join(format!("client{name}.properties")),
             librdkafka: folder.join(format!("librdkafka{name}.properties")),
         }
+    }
+
+    /// The files of `user`: those without a name if they hold that user's credentials.
+    #[must_use]
+    pub fn of_user(folder: &Path, user: &str) -> Self {
+        let first = Self::of(folder, None);
+        if first.login().is_some_and(|login| login.user == user) {
+            first
+        } else {
+            Self::of(folder, Some(user))
+        }
+    }
+
+    /// Whether all clients read this user name or password from the files unchanged.
+    #[must_use]
+    pub fn can_hold(text: &str) -> bool {
+        text.trim() == text && !text.contains(|c: char| c.is_control() || c == '\\')
     }
 
     /// The credentials in the Java file.
@@ -127,7 +112,8 @@ impl ClientFiles {
         &self,
         endpoints: &ClientEndpoints,
         tls: Option<&ClientTls>,
-        login: Option<&ClientLogin>,
+        login: Option<(&ClientLogin, Hash)>,
+        replace: ReplaceFile,
     ) -> Result<(), ClientFilesError> {
         let at = |path: &Path| {
             let path = path.to_owned();
@@ -138,11 +124,12 @@ impl ClientFiles {
             ("security.protocol", endpoints.protocol.name().to_owned()),
         ];
         let mut librdkafka = java.clone();
-        if let Some(ClientLogin { user, password }) = login {
+        if let Some((ClientLogin { user, password }, hash)) = login {
+            let mechanism = Mechanism::Scram(hash).name();
             let line = properties::escape(&jaas::scram_login(user, password));
-            java.extend([("sasl.mechanism", MECHANISM.to_owned()), ("sasl.jaas.config", line)]);
+            java.extend([("sasl.mechanism", mechanism.to_owned()), ("sasl.jaas.config", line)]);
             librdkafka.extend([
-                ("sasl.mechanism", MECHANISM.to_owned()),
+                ("sasl.mechanism", mechanism.to_owned()),
                 ("sasl.username", user.clone()),
                 ("sasl.password", password.reveal().to_owned()),
             ]);
@@ -165,7 +152,7 @@ impl ClientFiles {
                 of_java.key = vec![
                     ("ssl.keystore.type", "PEM".to_owned()),
                     ("ssl.keystore.key", continued(key)),
-                    // Java clients parse only one certificate per line. Its issuer is trusted anyway.
+                    // Its issuer is trusted anyway.
                     ("ssl.keystore.certificate.chain", continued(first_of(chain))),
                 ];
                 let place = place(path).map_err(at(path))?;
@@ -173,10 +160,10 @@ impl ClientFiles {
                     vec![("ssl.certificate.location", place.clone()), ("ssl.key.location", place)];
             }
         }
-        write_properties(&self.librdkafka, &head, &librdkafka, &of_librdkafka)
+        write_properties(&self.librdkafka, &head, &librdkafka, &of_librdkafka, replace)
             .map_err(at(&self.librdkafka))?;
         let head = "For Java's clients, Kafka's tools (--command-config) and klamm (-F)";
-        write_properties(&self.java, head, &java, &of_java).map_err(at(&self.java))
+        write_properties(&self.java, head, &java, &of_java, replace).map_err(at(&self.java))
     }
 }
 
@@ -199,11 +186,18 @@ fn first_of(chain: &str) -> &str {
 
 /// PEM text as one property value, with line continuations.
 fn continued(pem: &str) -> String {
-    pem.trim_end().replace('\n', " \\\n")
+    // Java clients parse only one certificate per line.
+    pem.trim_end().replace('\n', " \\\n").replace("\\\n-----BEGIN", "\\n\\\n-----BEGIN")
 }
 
 /// Writes a properties file. In an existing one, `lines` replace those with the same keys.
-fn write_properties(path: &Path, head: &str, lines: &[(&str, String)], tls: &Tls) -> io::Result<()> {
+fn write_properties(
+    path: &Path,
+    head: &str,
+    lines: &[(&str, String)],
+    tls: &Tls,
+    replace: ReplaceFile,
+) -> io::Result<()> {
     let known = match fs::read_to_string(path) {
         Ok(known) => known,
         Err(error) if error.kind() == io::ErrorKind::NotFound => format!("# {head}\n"),
@@ -241,6 +235,11 @@ mod tests {
 
     use super::*;
 
+    fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+        fs::write(path, text)?;
+        fs::set_permissions(path, fs::Permissions::from_mode(mode))
+    }
+
     #[test]
     fn an_existing_file_keeps_added_settings() {
         let folder = tempfile::tempdir().unwrap();
@@ -248,13 +247,9 @@ mod tests {
         fs::write(&ca, "-----BEGIN CERTIFICATE-----\nbootstrap.servers\n-----END CERTIFICATE-----\n")
             .unwrap();
         let files = ClientFiles::of(folder.path(), None);
-        let mut endpoints = ClientEndpoints {
-            bootstrap: "a:1".to_owned(),
-            protocol: SecurityProtocol::Ssl,
-            listener: "SSL".to_owned(),
-        };
+        let mut endpoints = ClientEndpoints { bootstrap: "a:1".to_owned(), protocol: SecurityProtocol::Ssl };
         let mut tls = ClientTls { authority: ca, certificate: ClientCertificate::Unneeded };
-        files.write(&endpoints, Some(&tls), None).unwrap();
+        files.write(&endpoints, Some(&tls), None, replace).unwrap();
         assert_eq!(files.login(), None);
         let text = fs::read_to_string(&files.java).unwrap();
         fs::write(&files.java, format!("{text}linger.ms=5\n")).unwrap();
@@ -263,7 +258,7 @@ mod tests {
         endpoints.protocol = SecurityProtocol::SaslSsl;
         let password = Secret::new("o\"p\\en s\u{e9}same");
         let login = ClientLogin { user: "anna".to_owned(), password };
-        files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
+        files.write(&endpoints, Some(&tls), Some((&login, Hash::Sha512)), replace).unwrap();
         assert_eq!(files.login(), Some(login.clone()));
         let text = fs::read_to_string(&files.java).unwrap();
         let pairs = properties::parse(&text).unwrap();
@@ -281,7 +276,7 @@ mod tests {
             ]
         );
         assert_eq!((&*pairs[0].1, &*pairs[1].1, &*pairs[4].1), ("b:2", "SASL_SSL", "5"));
-        files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
+        files.write(&endpoints, Some(&tls), Some((&login, Hash::Sha512)), replace).unwrap();
         assert_eq!(fs::read_to_string(&files.java).unwrap(), text);
         // A listener that asks for a certificate from now on.
         let client = folder.path().join("client.pem");
@@ -293,7 +288,7 @@ mod tests {
         assert!(!files.have_certificate());
         tls.certificate = ClientCertificate::Own(client);
         for _ in 0..2 {
-            files.write(&endpoints, Some(&tls), Some(&login)).unwrap();
+            files.write(&endpoints, Some(&tls), Some((&login, Hash::Sha512)), replace).unwrap();
             let text = fs::read_to_string(&files.java).unwrap();
             let pairs = properties::parse(&text).unwrap();
             assert_eq!((pairs.len(), &*pairs[8].1), (10, "-----BEGIN PRIVATE KEY----- k"));
