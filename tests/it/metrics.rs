@@ -205,3 +205,16 @@ fn clients_that_never_ask_cost_the_broker_nothing() {
     drop(idle);
     assert!(page(&address).contains("topic=\"t\""));
 }
+
+#[test]
+fn a_record_that_is_archived_without_its_dead_letter_is_counted() {
+    let (broker, address) = watched(&["--topic", "jobs:1", "--topic", "dlq.jobs:1"]);
+    broker.ask(&["configs", "set", "group:g", "errors.deadletterqueue.topic.name=dlq.jobs"]).well();
+    let jobs = broker.dir().join("lines");
+    fs::write(&jobs, "exit 0\nexit 2\n").unwrap();
+    broker.ask(&["produce", "jobs", jobs.to_str().unwrap()]).well();
+    run(klamm().args(["work", "jobs", "-g", "g", "-e", "-b", broker.address(), "--", "sh"]));
+    let dropped = || value(&get(&address, "/metrics/broker").1, "klamm_dead_letters_dropped_total");
+    assert_eq!((0..1_000).find_map(|_| dropped().filter(|count| *count > 0.0)), Some(1.0));
+    assert_eq!(get(&address, "/metrics/clients"), ("200".to_owned(), String::new()));
+}

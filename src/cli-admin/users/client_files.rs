@@ -12,7 +12,7 @@ use klamm_client::files::{ClientCertificate, ClientEndpoints, ClientFiles, Clien
 use klamm_config::SecurityProtocol;
 use klamm_security::Mechanism;
 use klamm_security::scram::Hash;
-use klamm_storage::disk::replace_file;
+use klamm_storage::disk::replace_with_mode;
 
 /// Files that can be written once the user has the password. They have the address and the trusted certificates of this
 /// command's own connection, and never its credentials.
@@ -70,12 +70,14 @@ impl Planned {
         let best =
             hashes.iter().copied().max_by_key(|hash| (Mechanism::Scram(*hash) == self.accepted, *hash));
         let login = best.map(|hash| (&self.login, hash));
-        self.files.write(&self.endpoints, self.tls.as_ref(), login, replace_file).with_context(|| {
-            format!(
-                "the password is set, but not saved: repeat with 'klamm users passwd {}'",
-                self.login.user
-            )
-        })?;
+        self.files.write(&self.endpoints, self.tls.as_ref(), login, replace_with_mode).with_context(
+            || {
+                format!(
+                    "the password is set, but not saved: repeat with 'klamm users passwd {}'",
+                    self.login.user
+                )
+            },
+        )?;
         output.info(format_args!(
             "wrote {} and {}",
             self.files.java.display(),
@@ -94,6 +96,6 @@ fn write_authority(folder: &Path, user: &str, trusted: &str) -> anyhow::Result<P
         _ if path.exists() => path = folder.join(format!("ca-{user}.pem")),
         _ => {}
     }
-    replace_file(&path, trusted, 0o644).with_context(|| format!("cannot write {}", path.display()))?;
+    replace_with_mode(&path, trusted, 0o644).with_context(|| format!("cannot write {}", path.display()))?;
     Ok(path)
 }

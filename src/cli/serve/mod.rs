@@ -38,7 +38,7 @@ use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
     NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
-use klamm_storage::disk::{replace_file, return_large_allocations};
+use klamm_storage::disk::{replace_with_mode, return_large_allocations};
 use klamm_types::{TopicName, parse_duration};
 use topics::TopicArgs;
 
@@ -423,7 +423,7 @@ impl Startup {
             }
             (None, Some(_)) => {
                 let files = ClientFiles::of(&self.folder, None);
-                files.write(&endpoints, client.as_ref(), None, replace_file)?;
+                files.write(&endpoints, client.as_ref(), None, replace_with_mode)?;
                 (files, "TLS")
             }
         };

@@ -21,7 +21,7 @@ use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
-use klamm_storage::disk::{create_secret_file, replace_file};
+use klamm_storage::disk::{create_secret_file, replace_with_mode};
 use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
@@ -92,7 +92,7 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let public = &self.certificates.authority;
         if fs::read_to_string(public).ok().as_deref() != Some(authority.certificate()) {
-            replace_file(public, authority.certificate(), 0o644).map_err(at(public))?;
+            replace_with_mode(public, authority.certificate(), 0o644).map_err(at(public))?;
         }
         let (node, hosts) = (&self.certificates.node, hosts(config, addresses_of_machine));
         let known = fs::read_to_string(node).unwrap_or_default();
@@ -100,7 +100,7 @@ impl BootstrapCertificates {
             if let Some(folder) = node.parent() {
                 fs::create_dir_all(folder).map_err(at(folder))?;
             }
-            replace_file(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
+            replace_with_mode(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
         Ok(())
     }
@@ -129,7 +129,8 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let path = self.folder.join("client.pem");
         if !authority.still_holds(&fs::read_to_string(&path).unwrap_or_default(), &[], now_ms) {
-            replace_file(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600).map_err(at(&path))?;
+            replace_with_mode(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600)
+                .map_err(at(&path))?;
         }
         Ok(path)
     }

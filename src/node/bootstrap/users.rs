@@ -16,7 +16,7 @@ use klamm_protocol::messages::alter_user_scram_credentials_request::{
 use klamm_security::Secret;
 use klamm_security::scram::{Credential, Hash, ITERATIONS, salted_password};
 use klamm_server::RunningBroker;
-use klamm_storage::disk::replace_file;
+use klamm_storage::disk::replace_with_mode;
 use klamm_types::random;
 use thiserror::Error;
 use tracing::{info, warn};
@@ -138,7 +138,7 @@ impl BootstrapUsers {
         tls: Option<&ClientTls>,
     ) -> Result<Option<ClientFiles>, ClientFilesError> {
         for ResolvedUser { login, files, .. } in &self.users {
-            files.write(endpoints, tls, Some((login, Hash::Sha512)), replace_file)?;
+            files.write(endpoints, tls, Some((login, Hash::Sha512)), replace_with_mode)?;
         }
         Ok(self.users.iter().find(|user| !user.is_outdated).map(|user| user.files.clone()))
     }

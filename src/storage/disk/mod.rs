@@ -34,7 +34,7 @@ use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 pub use owner::open_keeping_owner;
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-pub use whole_file::{create_secret_file, replace_file};
+pub use whole_file::{create_secret_file, replace_with_mode};
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;

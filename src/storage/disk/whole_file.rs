@@ -18,7 +18,7 @@ fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
 }
 
 /// Replaces a file atomically.
-pub fn replace_file(path: &Path, text: &str, mode: u32) -> io::Result<()> {
+pub fn replace_with_mode(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let draft = path.with_extension(format!("{}.new", std::process::id()));
     write(&draft, text, mode)?;
     fs::rename(&draft, path)
