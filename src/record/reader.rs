@@ -209,6 +209,7 @@ impl<'s> RecordReader<'s> {
 
     /// Returns `None` after the last record. Do not call it again after an error.
     #[allow(clippy::should_implement_trait, reason = "each record borrows the reader")]
+    #[inline]
     pub fn next(&mut self) -> Option<Result<RecordRef<'_>, BatchError>> {
         let index = self.next_index;
         if index == self.count {
@@ -234,6 +235,7 @@ impl<'s> RecordReader<'s> {
         self.count - self.next_index
     }
 
+    #[inline]
     fn next_body(&mut self) -> Result<Result<&[u8], RecordFault>, BatchError> {
         let body = match &mut self.source {
             Source::Done => Ok(&[][..]),
@@ -374,6 +376,7 @@ fn take_header<'a>(rest: &mut &'a [u8]) -> Result<HeaderRef<'a>, RecordFault> {
 }
 
 /// `body` must be exactly one record without its length field.
+#[inline]
 fn parse_body<'a>(body: &'a [u8], base: &Base) -> Result<RecordRef<'a>, RecordFault> {
     let mut rest = body;
     take_bytes(&mut rest, 1)?;
