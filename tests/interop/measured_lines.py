@@ -1,0 +1,101 @@
+"""What `measure --only lines` measures: piping lines into and out of a log directory, beside the Unix tools for each job."""
+
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness import World, klamm
+
+SHAPES = ["flat", "nested", "access"]
+LINES = 1_500_000
+CONDITION = '.level == "error" and .ms > 2900'
+SQL = "SELECT * FROM read_ndjson('lines') WHERE level = 'error' AND ms > 2900"
+# What separates a key from its value in each shape: the first member of an object, or the client's address.
+KEY_ENDS = {"flat": ",", "nested": ",", "access": " "}
+LITERALS = {"flat": "u4711", "nested": "u4711", "access": "192.0.2.47"}
+
+
+@dataclass(frozen=True)
+class Job:
+    title: str
+    ours: str
+    peer: str
+    theirs: str
+    # Run before each turn, and not timed.
+    before: str = ""
+    # Whether both print the same number of lines.
+    is_compared: bool = True
+
+
+def jobs(shape: str) -> Iterator[Job]:
+    fresh, synced = "rm -rf new copy; sync", "cat > copy < lines && sync copy"
+    keyed = f"klamm produce t -d new -K '{KEY_ENDS[shape]}' < lines"
+    yield Job("stdin to a topic", "klamm produce t -d new < lines", "`cat`, synced", synced, fresh)
+    yield Job("with keys, 24 partitions", keyed, "`cat`, synced", synced, f"{fresh}; klamm topics create t -p 24 -d new >&2")
+    yield Job("with `-z zstd`", "klamm produce t -d new -z zstd < lines", "`zstd -T0 -3`, synced",
+              "zstd -q -T0 -3 > copy < lines && sync copy", fresh)
+    yield Job("a zstd topic to stdout", "klamm consume packed -d data -e", "`zstd -dc`", "zstd -dc lines.zst")
+    yield Job("`consume --json`", "klamm consume plain -d data -e --json", "`cat`", "cat lines")
+    literal = LITERALS[shape]
+    yield Job("`--grep` for a literal", f"klamm consume plain -d data -e --grep '{literal.replace('.', '[.]')}'", "`grep -c`",
+              f"grep -c -F {literal} lines", is_compared=False)
+    if shape != "access":
+        where = f"klamm consume plain -d data -e --where '{CONDITION}'"
+        yield Job("`--where`", where, "jq", f"jq -c 'select({CONDITION})' lines")
+        yield Job("`--where`", where, "DuckDB", f'duckdb -jsonlines -c "{SQL}"')
+        yield Job("`-f '%s{.id}\\n'`", "klamm consume plain -d data -e -f '%s{.id}\\n'", "jq", "jq .id lines")
+
+
+def shell(command: str, folder: Path) -> tuple[float, int]:
+    """Seconds that `command` takes, and the number of lines that it writes into a pipe."""
+    began = time.perf_counter()
+    done = subprocess.run(["bash", "-o", "pipefail", "-c", f"{{ {command}; }} | wc -l"], cwd=folder, capture_output=True, text=True,
+                          env=os.environ | {"PATH": f"{folder}:{os.environ['PATH']}"})
+    if done.returncode:
+        raise SystemExit(f"{command}: {done.stderr}")
+    return time.perf_counter() - began, int(done.stdout)
+
+
+def prepare(shape: str, folder: Path) -> None:
+    folder.mkdir()
+    (folder / "klamm").symlink_to(Path(klamm()).resolve())
+    with open(folder / "lines", "wb") as lines:
+        subprocess.run([sys.executable, Path(__file__).parent / "peers/lines", shape, str(LINES)], stdout=lines, check=True)
+    shell("zstd -q -3 lines && klamm produce plain -d data lines && klamm produce packed -d data -z zstd lines && sync", folder)
+
+
+def measure(job: Job, folder: Path, runs: int) -> tuple[float, float]:
+    """The median times of klamm and its peer. A first turn, which fills the caches, does not count."""
+    turns = []
+    for _ in range(runs + 1):
+        turn = []
+        for command in (job.ours, job.theirs):
+            if job.before:
+                shell(job.before, folder)
+            turn.append(shell(command, folder))
+        (ours, our_lines), (theirs, their_lines) = turn
+        if job.is_compared and our_lines != their_lines:
+            raise SystemExit(f"{job.title}: klamm printed {our_lines} lines, and {job.peer} {their_lines}")
+        turns.append((ours, theirs))
+    return statistics.median(ours for ours, _ in turns[1:]), statistics.median(theirs for _, theirs in turns[1:])
+
+
+def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
+    """The table, as lines."""
+    if missing := [tool for tool in ("zstd", "jq", "duckdb") if not shutil.which(tool)]:
+        raise SystemExit(f"not found: {', '.join(missing)}; DuckDB's command is in the Python package duckdb-cli")
+    yield "| Lines | Job | klamm | Peer | The peer's time | Ratio |\n|---|---|---|---|---|---|"
+    for shape in shapes or SHAPES:
+        folder = world.folder / shape
+        prepare(shape, folder)
+        megabytes = (folder / "lines").stat().st_size / 1e6
+        for job in jobs(shape):
+            ours, theirs = measure(job, folder, runs)
+            yield f"| {shape}, {megabytes:.0f} MB | {job.title} | {ours:.3f} s | {job.peer} | {theirs:.3f} s | {theirs / ours:.2f} |"
+        shutil.rmtree(folder)
