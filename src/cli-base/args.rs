@@ -17,6 +17,7 @@ use crate::directory::require_log_directory;
 use crate::embedded::Embedded;
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;
+use crate::named_clusters::NamedCluster;
 use crate::output::Output;
 use crate::{providers, text_file};
 
@@ -29,7 +30,7 @@ pub const CONNECTION_HEADING: &str = "Connection";
 /// Selects a cluster or a log directory. Commands include it with `#[command(flatten)]`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Connection {
-    /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    /// Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     pub bootstrap: Option<String>,
 
@@ -94,12 +95,12 @@ pub struct ClientProperties {
 #[derive(Debug, Clone, Default)]
 pub struct Properties {
     /// Its `bootstrap.servers`, used if no flag selects a target.
-    bootstrap: Option<String>,
-    pairs: Vec<(String, String)>,
+    pub(crate) bootstrap: Option<String>,
+    pub(crate) pairs: Vec<(String, String)>,
 }
 
 impl Properties {
-    fn read(path: &Path) -> Result<Self, String> {
+    pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let text = text_file::read(path).map_err(|error| printable(&format!("{error:#}")).into_owned())?;
         let (bootstraps, pairs) = properties::parse(&text)
             .map_err(|error| format!("{}: {error}", path.display()))?
@@ -138,14 +139,32 @@ impl ClientProperties {
         connects: bool,
         output: &mut Output,
     ) -> anyhow::Result<ClientConfig> {
+        self.config_over(None, timeout, connects, output)
+    }
+
+    /// `-X` overrides `-F`, which overrides a named `cluster`. Such a cluster replaces `KLAMM_CLIENT_CONFIG`, whose
+    /// credentials are meant for another.
+    fn config_over(
+        &self,
+        cluster: Option<&NamedCluster>,
+        timeout: Duration,
+        connects: bool,
+        output: &mut Output,
+    ) -> anyhow::Result<ClientConfig> {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
         }
-        let mut file = self.file(variable)?.map(|file| file.pairs.clone()).unwrap_or_default();
+        let mut named = cluster.map(|cluster| cluster.pairs.clone()).unwrap_or_default();
+        let file = self.file(|name| variable(name).filter(|_| cluster.is_none()))?;
+        let mut file = file.map(|file| file.pairs.clone()).unwrap_or_default();
         let (mut flags, java) = (self.x.clone(), JavaOptions::from_environment());
-        let mut notes = providers::resolve([&mut file, &mut flags], &java).map_err(bad_file)?;
+        let mut notes = providers::resolve([&mut named, &mut file, &mut flags], &java).map_err(bad_file)?;
+        if let Some(cluster) = cluster {
+            let outcome = config.set_all(pairs(&named));
+            notes.extend(outcome.map_err(|error| bad_file(format!("{}: {error}", cluster.path.display())))?);
+        }
         let outcome = config.set_all(pairs(&file));
         notes.extend(outcome.map_err(|error| bad_file(format!("'--command-config': {error}")))?);
         notes.extend(config.set_all(pairs(&flags)).map_err(|error| usage(format!("'-X': {error}")))?);
@@ -165,7 +184,7 @@ fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
 }
 
 /// An environment variable; an empty one is treated as unset.
-fn variable(name: &str) -> Option<OsString> {
+pub(crate) fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name).filter(|value| !value.is_empty())
 }
 
@@ -178,17 +197,37 @@ pub enum Target {
 }
 
 impl Connection {
+    /// For commands that declare `-b` themselves.
+    #[must_use]
+    pub fn to_cluster(bootstrap: &str, timeout: Duration, properties: &ClientProperties) -> Self {
+        Self {
+            bootstrap: Some(bootstrap.to_owned()),
+            dir: None,
+            timeout: Timeout { time: timeout, is_given: false },
+            properties: properties.clone(),
+        }
+    }
+
     /// In order of precedence: the flag, the `-F` file, the environment, [`DEFAULT_BOOTSTRAP`].
     ///
     /// It is a usage error if the environment sets both a cluster and a directory and no flag selects one.
     pub fn target(&self) -> anyhow::Result<Target> {
-        self.target_with(variable)
+        Ok(match self.named_cluster()? {
+            Some(cluster) => Target::Cluster(cluster.bootstrap),
+            None => self.target_with(variable)?,
+        })
+    }
+
+    /// The cluster that the target names as `@NAME`, if it does.
+    pub fn named_cluster(&self) -> anyhow::Result<Option<NamedCluster>> {
+        let Target::Cluster(list) = self.target_with(variable)? else { return Ok(None) };
+        list.strip_prefix('@').map(|name| NamedCluster::read(name, variable)).transpose()
     }
 
     /// Builds the client configuration from `-F`, `-X` and `--timeout`, and warns about properties that have no effect.
     pub fn client_config(&self, output: &mut Output) -> anyhow::Result<ClientConfig> {
         let connects = matches!(self.target()?, Target::Cluster(_));
-        self.properties.client_config(self.timeout.time, connects, output)
+        self.properties.config_over(self.named_cluster()?.as_ref(), self.timeout.time, connects, output)
     }
 
     /// Client options for a short-lived command. An explicit `--timeout` limits every wait. Otherwise Kafka's client

@@ -120,6 +120,8 @@ pub struct ConsumerOptions {
     /// Whether partitions without an end offset are retried indefinitely. A group member must do so, because no other
     /// member will read them.
     pub retries_forever: bool,
+    /// Whether a partition with an end offset continues after a corrupt batch, which is then reported as damage.
+    pub skips_corrupt: bool,
 }
 
 /// `group.protocol`.
@@ -254,6 +256,7 @@ impl Default for ConsumerOptions {
             check_crcs: true,
             rack: String::new(),
             retries_forever: false,
+            skips_corrupt: false,
         }
     }
 }

@@ -70,3 +70,4 @@ pub use validate::{
     RECORD_ERRORS_MAX, RecordError, ValidatedBatch, ValidationError, ValidationErrorKind, ValidationRules,
     validate,
 };
+pub use varint::take_varlong;

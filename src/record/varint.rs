@@ -46,8 +46,9 @@ pub(super) fn take_varint(input: &mut &[u8]) -> Result<i32, RecordFault> {
     }
 }
 
+/// Decodes a varint or varlong at the start of `input`, and advances past it.
 #[inline(always)]
-pub(super) fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordFault> {
+pub fn take_varlong(input: &mut &[u8]) -> Result<i64, RecordFault> {
     match **input {
         [first, ..] if first < 0x80 => {
             *input = &input[1..];

@@ -51,19 +51,23 @@ impl Damage {
     pub fn at(self, position: u64) -> Self {
         Self { position: Some(position), ..self }
     }
+
+    /// The message without the remedy.
+    #[must_use]
+    pub fn description(&self) -> String {
+        let position = self.position.map(|position| format!("position {position}: ")).unwrap_or_default();
+        let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };
+        let offsets = match self.offsets.is_empty() {
+            true => String::new(),
+            false => format!("; {} {state}", describe_offsets(&self.offsets)),
+        };
+        format!("{}: {position}{}{offsets}", self.file.display(), self.why)
+    }
 }
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.file.display())?;
-        if let Some(position) = self.position {
-            write!(f, "position {position}: ")?;
-        }
-        f.write_str(&self.why)?;
-        if !self.offsets.is_empty() {
-            let state = if self.kind == DamageKind::Corrupt { "unreadable" } else { "missing" };
-            write!(f, "; {} {state}", describe_offsets(&self.offsets))?;
-        }
+        f.write_str(&self.description())?;
         let directory = self.directory.display();
         match self.kind {
             DamageKind::Possible => write!(f, ". 'klamm verify {directory}' checks every file"),

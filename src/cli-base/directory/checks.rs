@@ -17,13 +17,16 @@ use crate::queries::{EARLIEST, LATEST};
 pub fn reject_partition_directory(dir: &Path) -> anyhow::Result<()> {
     let Ok(path) = dir.canonicalize() else { return Ok(()) };
     let (Some(folder), Some(parent)) = (PartitionDir::parse(&path), path.parent()) else { return Ok(()) };
-    let has_segments = LogReader::in_dir(RealDisk::new(), dir).segments().is_ok_and(|all| !all.is_empty());
-    if !has_segments || dir.join(META_PROPERTIES_FILE).exists() {
+    if !has_segments(dir) || dir.join(META_PROPERTIES_FILE).exists() {
         return Ok(());
     }
     let as_typed = dir.parent().filter(|typed| typed.canonicalize().is_ok_and(|typed| typed == parent));
     let (dir, parent) = (dir.display(), as_typed.unwrap_or(parent).display());
     bail!("{dir} is the directory of partition {}, not a log directory: use '-d {parent}'", folder.partition)
+}
+
+pub(super) fn has_segments(folder: &Path) -> bool {
+    LogReader::in_dir(RealDisk::new(), folder).segments().is_ok_and(|all| !all.is_empty())
 }
 
 /// Fails unless `dir` has `meta.properties` or partitions.

@@ -12,7 +12,10 @@ mod checks;
 mod findings;
 mod lag;
 mod metadata;
+mod omissions;
 mod records;
+mod salvage;
+mod stream;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -32,6 +35,8 @@ use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;
 pub use records::{PartitionReader, added_readers, note_whole_topics};
+pub use salvage::is_log_path;
+pub use stream::copy_of_stream;
 
 use crate::configs::{ConfigApi, ConfigView, Entity, SynonymView, views_of_quotas};
 use crate::output::Output;
@@ -50,27 +55,43 @@ pub struct Directory {
     /// Whether the dynamic broker configuration makes `compact` the default cleanup policy.
     compacts_by_default: OnceLock<bool>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
+    /// If set, only these logs are read.
+    salvage: Option<salvage::Salvage>,
 }
 
 impl Directory {
     /// Opens `dir` for reading. Fails if it is not a log directory.
     pub fn open(dir: &Path) -> anyhow::Result<Self> {
-        let disk: Arc<dyn Disk> = RealDisk::new();
-        require_log_directory(dir)?;
-        let reader = DirectoryReader::open(Arc::clone(&disk), dir)?;
-        let (meta, folders) = (reader.meta_properties()?, reader.dirs()?);
-        let high_watermarks = reader.checkpoint(HIGH_WATERMARK_FILE)?;
-        let mut directory = Self {
-            reader,
-            meta,
-            folders,
+        let (directory, damage) = Self::load(dir)?;
+        if let Some(damage) = damage {
+            Finding::of(&damage).about("the cluster's metadata is incomplete").report();
+        }
+        Ok(directory)
+    }
+
+    /// A directory of which nothing is known yet.
+    fn blank(dir: &Path) -> anyhow::Result<Self> {
+        Ok(Self {
+            reader: DirectoryReader::open(RealDisk::new(), dir)?,
+            meta: None,
+            folders: Vec::new(),
             image: None,
             is_metadata_damaged: false,
             compacts_by_default: OnceLock::new(),
-            high_watermarks,
-        };
+            high_watermarks: BTreeMap::new(),
+            salvage: None,
+        })
+    }
+
+    /// Also returns the damage to the metadata log.
+    fn load(dir: &Path) -> anyhow::Result<(Self, Option<Damage>)> {
+        let disk: Arc<dyn Disk> = RealDisk::new();
+        require_log_directory(dir)?;
+        let mut directory = Self::blank(dir)?;
+        (directory.meta, directory.folders) = (directory.reader.meta_properties()?, directory.reader.dirs()?);
+        directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
-        let Some(log) = directory.reader.log(&metadata_log)? else { return Ok(directory) };
+        let Some(log) = directory.reader.log(&metadata_log)? else { return Ok((directory, None)) };
         let damage = match read_image(&*disk, &log) {
             Ok(image) => {
                 let is_blank = image.topics().iter().next().is_none();
@@ -92,11 +113,8 @@ impl Directory {
                 _ => return Err(error),
             },
         };
-        if let Some(damage) = damage {
-            directory.is_metadata_damaged = true;
-            Finding::of(&damage).about("the cluster's metadata is incomplete").report();
-        }
-        Ok(directory)
+        directory.is_metadata_damaged = damage.is_some();
+        Ok((directory, damage))
     }
 
     #[must_use]
@@ -118,8 +136,13 @@ impl Directory {
 
     /// `None` if the partition is not in this directory.
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
+        if let Some(salvage) = &self.salvage {
+            return Ok(salvage.log(partition).cloned());
+        }
         let topic = partition.topic.as_str();
-        let is_tiered = self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
+        // A snapshot stands for the first records of the metadata log.
+        let is_tiered =
+            topic == METADATA_TOPIC || self.image.as_ref().is_some_and(|image| image.is_tiered(topic));
         let is_single_node = self.meta.is_some()
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
         let log = self.reader.log(partition)?;
@@ -295,6 +318,12 @@ impl Directory {
     /// `None` if the topic does not exist.
     #[must_use]
     pub fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
+        if let Some(salvage) = &self.salvage {
+            return salvage.partitions_of(topic);
+        }
+        if topic == METADATA_TOPIC {
+            return self.folders.iter().any(|it| it.partition.topic.as_str() == topic).then(|| vec![0]);
+        }
         if let Some(known) = self.image.as_ref().and_then(|image| image.topic(topic)) {
             return Some(known.partitions.keys().copied().collect::<Vec<_>>()).filter(|all| !all.is_empty());
         }
@@ -339,10 +368,13 @@ impl Directory {
         // Records that are missing just before this one may have been the correct result.
         let result = found.map_or(end, |found| found.offset);
         let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
-        log.damage_from(Offset::ZERO)?
-            .iter()
-            .filter(is_before)
-            .for_each(|damage| Finding::of(damage).report());
+        let mut damage = log.damage_from(Offset::ZERO)?;
+        if self.salvage.is_some() && result > log.log_start_offset()? {
+            // The lookup has skipped corrupt batches too.
+            damage.retain(|damage| damage.offsets.end != result);
+            log.cursor(result + -1).read_intact(1, result, |found| damage.push(found))?;
+        }
+        damage.iter().filter(is_before).for_each(|damage| self.finding_of(damage).report());
         Ok(match found {
             Some(found) => known(found.offset, Some(found.leader_epoch), Some(found.timestamp_ms)),
             None => FoundOffset { offset: None, timestamp_ms: None, leader_epoch: None },

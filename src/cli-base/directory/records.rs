@@ -11,6 +11,7 @@ use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
+use super::omissions::Omissions;
 use super::transactions::{TxnOutcome, TxnOutcomes};
 use super::{Directory, Finding, Severity};
 
@@ -25,6 +26,8 @@ pub struct PartitionReader {
     position: i64,
     read_bytes: usize,
     outcomes: TxnOutcomes,
+    /// What a salvage has left out so far.
+    omissions: Omissions,
     stage: Stage,
     /// Delivered before any further records.
     notices: VecDeque<Finding>,
@@ -65,6 +68,7 @@ impl PartitionReader {
             read_bytes,
             assignment,
             outcomes: TxnOutcomes::default(),
+            omissions: Omissions::default(),
             stage: Stage::Opened,
             notices: VecDeque::new(),
             is_of_whole_topic: false,
@@ -140,11 +144,19 @@ impl PartitionReader {
         if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
             self.note(damage);
         }
+        self.notices.extend(std::mem::take(&mut self.omissions).summary());
+    }
+
+    fn note_damage(&mut self, damage: &Damage) {
+        if self.directory.skips_damage() {
+            self.omissions.add_lost(&damage.offsets);
+        }
+        self.notices.push_back(self.directory.finding_of(damage));
     }
 
     fn note(&mut self, checked: Result<Option<Damage>, StorageError>) {
         match checked {
-            Ok(damage) => self.notices.extend(damage.as_ref().map(Finding::of)),
+            Ok(damage) => damage.iter().for_each(|damage| self.note_damage(damage)),
             Err(_) if self.is_replaced() => {}
             Err(error) => self.notices.push_back(Finding::new(Severity::Failure, error.to_string())),
         }
@@ -186,13 +198,15 @@ impl PartitionReader {
     /// Continues after missing records. Skipping a corrupt batch is the user's decision, so that is an error.
     fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
-        if damage.kind == DamageKind::Corrupt {
+        if damage.kind == DamageKind::Corrupt && !self.directory.skips_damage() {
             let (partition, offset) = (self.assignment.partition.partition, self.position);
             return Err(unreadable(format_args!(
-                "{damage}. To continue after it: -p {partition} -o {offset}"
+                "{}. 'klamm consume --skip-damaged' prints every intact batch. To continue after it: -p {partition} \
+                 -o {offset}",
+                self.directory.finding_of(damage).text
             )));
         }
-        self.notices.push_back(Finding::of(damage));
+        self.note_damage(damage);
         Ok(())
     }
 
@@ -261,6 +275,10 @@ impl PartitionReader {
     }
 
     fn outcome(&mut self, header: &BatchHeader, end: Offset) -> Result<TxnOutcome, ConsumeError> {
+        if let Some(salvage) = &self.directory.salvage {
+            let outcome = salvage.outcome(&self.assignment.partition, header).map_err(unreadable)?;
+            return Ok(self.omissions.decide(header, outcome, &mut self.notices));
+        }
         let outcome = self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
         if outcome != TxnOutcome::Open || self.assignment.end.is_none() {
             return Ok(outcome);

@@ -75,7 +75,7 @@ pub struct Args {
     #[arg(short, long, value_name = "DIR", conflicts_with = "bootstrap")]
     dir: Vec<PathBuf>,
 
-    /// Compare the replicas in this cluster
+    /// Compare the replicas in this cluster: bootstrap servers, or @NAME
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "repair")]
     bootstrap: Option<String>,
 

@@ -16,6 +16,7 @@ mod fetcher;
 mod legacy;
 mod partition_state;
 mod router;
+mod skipping;
 #[cfg(test)]
 mod tests;
 mod validation;
@@ -135,6 +136,11 @@ impl Consumer {
     pub fn start(cluster: &Cluster, options: &ConsumerOptions, assignments: Vec<Assignment>) -> Self {
         let (events, pulled) = mpsc::channel(WAITING_MAX);
         let left = assignments.len();
+        if options.skips_corrupt {
+            let options = ConsumerOptions { skips_corrupt: false, ..options.clone() };
+            task::spawn(skipping::run(cluster.clone(), options, assignments, events));
+            return Self { pulled, left };
+        }
         task::spawn(router::run(cluster.clone(), options.clone(), assignments, events));
         Self { pulled, left }
     }

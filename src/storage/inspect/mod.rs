@@ -6,7 +6,9 @@
 
 mod content;
 mod indexes;
+mod runs;
 mod scan;
+mod transactions;
 mod walk;
 
 pub use content::Content;
@@ -14,5 +16,7 @@ pub use indexes::{
     OFFSET_ENTRY_SIZE, OffsetEntry, OffsetIndexFile, TIME_ENTRY_SIZE, TimeEntry, TimeIndexFile,
     TransactionIndexFile,
 };
+pub use runs::Runs;
 pub use scan::{BatchScan, RawBatch, ScanFault};
-pub use walk::{LogWalk, Step, Unreadable};
+pub use transactions::{TransactionOutcome, TransactionOutcomes};
+pub use walk::{LogWalk, Step, Unreadable, first_intact};

@@ -22,6 +22,17 @@ pub enum Step<'a> {
     Unreadable(Unreadable),
 }
 
+impl Step<'_> {
+    /// Its positions in the file.
+    #[must_use]
+    pub fn bytes(&self) -> std::ops::Range<u64> {
+        match self {
+            Self::Entry { raw, .. } => raw.position..raw.position + raw.bytes.len() as u64,
+            Self::Unreadable(bytes) => bytes.position..bytes.position + bytes.count,
+        }
+    }
+}
+
 /// Bytes that are not a batch.
 #[derive(Debug, Clone, Copy)]
 pub struct Unreadable {
@@ -127,4 +138,19 @@ impl LogWalk {
         }
         Ok(self.intact_at)
     }
+}
+
+/// The base offset of the first intact batch within `steps_max` entries.
+pub fn first_intact(file: &Arc<dyn DiskFile>, steps_max: u64) -> io::Result<Option<Offset>> {
+    let mut walk = LogWalk::new(Arc::clone(file), 0, u64::MAX)?;
+    for _ in 0..steps_max {
+        match walk.next()? {
+            Some(Step::Entry { raw, is_intact: true }) => {
+                return Ok(raw.frame().ok().map(|it| it.base_offset));
+            }
+            Some(_) => {}
+            None => break,
+        }
+    }
+    Ok(None)
 }

@@ -32,9 +32,9 @@ pub(super) struct SegmentEnd {
     /// The offset after the last complete batch.
     pub(super) next: Offset,
     /// The position of trailing invalid bytes, and the error.
-    torn: Option<(u64, String)>,
+    pub(super) torn: Option<(u64, String)>,
     /// The file has offsets below the one in its name.
-    is_misnamed: bool,
+    pub(super) is_misnamed: bool,
 }
 
 impl LogReader {
@@ -175,7 +175,8 @@ impl LogReader {
     }
 
     fn describe_end(&self, end: Option<&SegmentEnd>, kind: DamageKind, lost: Range<Offset>) -> Damage {
-        let cause = if kind == DamageKind::Possible { " after an unclean shutdown" } else { "" };
+        let cause =
+            if kind == DamageKind::Possible && !self.is_salvaged { " after an unclean shutdown" } else { "" };
         let ends = format!("the log ends at offset {}{cause}", lost.start);
         let damage = |why: String| Damage::new(kind, &self.dir, lost, why);
         let Some(SegmentEnd { segment, torn, .. }) = end else {
@@ -204,9 +205,19 @@ impl LogReader {
     /// Returns `None` if there is no segment. A file with too high an offset in its name does not hide the real last
     /// segment.
     pub(super) fn end(&self) -> Result<Option<SegmentEnd>, StorageError> {
+        match &self.fixed_end {
+            Some(end) => Ok(Some(end.clone())),
+            None => self.end_by(|segment| self.segment_end(segment)),
+        }
+    }
+
+    pub(super) fn end_by(
+        &self,
+        segment_end: impl Fn(SegmentFile) -> Result<SegmentEnd, StorageError>,
+    ) -> Result<Option<SegmentEnd>, StorageError> {
         let mut found: Option<SegmentEnd> = None;
         for segment in self.segments()?.into_iter().rev() {
-            let end = self.segment_end(segment)?;
+            let end = segment_end(segment)?;
             let is_misnamed = end.is_misnamed;
             found = found.filter(|found| found.next > end.next).or(Some(end));
             if !is_misnamed {
@@ -347,7 +358,7 @@ impl LogReader {
         Ok(is_cleaning_among(&self.names()?))
     }
 
-    fn is_in_use(&self) -> Result<bool, StorageError> {
+    pub(super) fn is_in_use(&self) -> Result<bool, StorageError> {
         self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
     }
 

@@ -57,6 +57,26 @@ impl LogCursor {
     /// # Errors
     /// An I/O error, or [`StorageError::Damaged`], after which the next read continues past the damage.
     pub fn read(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
+        match self.read_batches(max_bytes, before) {
+            Err(error) if self.log.is_salvaged && !matches!(error, StorageError::Damaged(_)) => {
+                Err(self.skip_segment(&error)?.into())
+            }
+            read => read,
+        }
+    }
+
+    /// Gives up the rest of a segment that the operating system cannot read.
+    fn skip_segment(&mut self, error: &StorageError) -> Result<Damage, StorageError> {
+        let end = match self.following(self.next)? {
+            Some(following) => following.base,
+            None => self.log.log_end_offset()?.max(self.next.next()),
+        };
+        let damage = Damage::new(DamageKind::Corrupt, &self.log.dir, self.next..end, error.to_string());
+        self.seek(end);
+        Ok(damage)
+    }
+
+    fn read_batches(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
         let mut rechecks = Rechecks::default();
         while self.next < before {
             if self.at.is_none() {
@@ -204,7 +224,7 @@ impl LogCursor {
         if following.is_none() && end <= self.next {
             return Ok(false);
         }
-        if rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
+        if self.log.fixed_end.is_none() && rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
             self.reopen();
             return Ok(true);
         }

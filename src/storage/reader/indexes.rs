@@ -71,6 +71,7 @@ impl LogReader {
                     Ok(Some(bytes)) => bytes,
                     Ok(None) => break,
                     Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
+                    Err(StorageError::Damaged(_)) if self.is_salvaged => continue,
                     Err(error) => return Err(error),
                 };
                 if !ScannedBatch::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
@@ -126,6 +127,19 @@ impl LogReader {
 
     /// Binary search for the last entry that satisfies `holds`, which must be true for a prefix of the entries.
     fn last_slot(
+        &self,
+        base: Offset,
+        suffix: Suffix,
+        entry_bytes: u64,
+        holds: impl Fn(&[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        match self.search_index(base, suffix, entry_bytes, holds) {
+            Err(_) if self.is_salvaged => Ok(None),
+            found => found,
+        }
+    }
+
+    fn search_index(
         &self,
         base: Offset,
         suffix: Suffix,

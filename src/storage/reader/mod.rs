@@ -10,6 +10,7 @@
 mod checks;
 mod cursor;
 mod indexes;
+mod salvage;
 mod segment_read;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use cursor::LogCursor;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+pub use salvage::LoneSegment;
 
 use super::checkpoint::{
     self, CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
@@ -207,6 +209,12 @@ pub struct LogReader {
     is_tiered: bool,
     /// The cluster has one broker, so only the local cleaner can have left gaps.
     is_single_node: bool,
+    /// If not empty, the log consists of these files, by base offset, instead of the segments in `dir`.
+    lone_segments: Arc<BTreeMap<Offset, LoneSegment>>,
+    /// Set by [`LogReader::for_salvage`].
+    is_salvaged: bool,
+    /// The end that [`LogReader::for_salvage`] found, if no broker can change it.
+    fixed_end: Option<checks::SegmentEnd>,
 }
 
 impl LogReader {
@@ -222,6 +230,9 @@ impl LogReader {
             policy,
             is_tiered: false,
             is_single_node: false,
+            lone_segments: Arc::default(),
+            is_salvaged: false,
+            fixed_end: None,
         }
     }
 
@@ -255,6 +266,11 @@ impl LogReader {
 
     /// The segments, oldest first.
     pub fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
+        if !self.lone_segments.is_empty() {
+            let segment =
+                |(base, lone): (&Offset, &LoneSegment)| SegmentFile { base: *base, bytes: lone.bytes };
+            return Ok(self.lone_segments.iter().map(segment).collect());
+        }
         let read = |error| StorageError::io("read", &self.dir)(error);
         let mut bases = BTreeSet::new();
         for name in self.names()? {
@@ -275,12 +291,18 @@ impl LogReader {
     }
 
     fn names(&self) -> Result<Vec<String>, StorageError> {
+        if !self.lone_segments.is_empty() {
+            return Ok(self.lone_segments.keys().map(|base| file_name(*base, Suffix::Log)).collect());
+        }
         let entries = self.disk.list(&self.dir).map_err(StorageError::io("read", &self.dir))?;
         Ok(entries.into_iter().map(|entry| entry.name).collect())
     }
 
     fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        self.dir.join(file_name(base, suffix))
+        match self.lone_segments.get(&base).filter(|_| suffix == Suffix::Log) {
+            Some(lone) => lone.path.clone(),
+            None => self.dir.join(file_name(base, suffix)),
+        }
     }
 
     fn read_error(&self, base: Offset, error: io::Error) -> StorageError {
@@ -335,6 +357,11 @@ impl LogReader {
     }
 
     fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
+        if let Some(lone) = self.lone_segments.get(&base) {
+            // The indexes next to a lone segment may be those of another log.
+            let file = (suffix == Suffix::Log).then(|| lone.open(&*self.disk)).transpose();
+            return file.map_err(StorageError::io("open", &lone.path));
+        }
         for path in self.paths(base, suffix) {
             match self.disk.open(&path, Access::Read) {
                 Ok(file) => return Ok(Some(file)),

@@ -12,10 +12,10 @@ mod report;
 mod source;
 mod survey;
 
-use klamm_cli_base::args::ClientProperties;
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::args::{ClientProperties, Connection};
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
-use klamm_client::{Bootstrap, Cluster};
+use klamm_client::Cluster;
 use klamm_types::TopicPartition;
 use partition::{Compared, Partition, Task};
 use report::Report;
@@ -35,11 +35,10 @@ pub(super) struct CompareOptions<'a> {
 }
 
 pub(super) fn run(options: CompareOptions<'_>, output: &mut Output) -> anyhow::Result<Exit> {
-    let bootstrap =
-        Bootstrap::parse(options.bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-    let config = options.properties.client_config(options.timeout, true, output)?;
+    let connection = Connection::to_cluster(options.bootstrap, options.timeout, options.properties);
+    let config = connection.client_config(output)?;
     block_on(2, async {
-        let cluster = Cluster::connect(bootstrap, config.client).await?;
+        let (cluster, _) = connection.connect(config.client).await?;
         compare(&cluster, options, output).await
     })
 }

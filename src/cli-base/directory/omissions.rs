@@ -1,0 +1,88 @@
+//! Collects the offsets that a salvage cannot print, to list them at the end of each partition.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+
+use klamm_record::BatchHeader;
+use klamm_storage::inspect::{Runs, TransactionOutcome};
+use klamm_types::{Offset, ProducerId, plural};
+
+use super::transactions::TxnOutcome;
+use super::{Finding, Severity};
+
+#[derive(Debug, Default)]
+pub(super) struct Omissions {
+    lost: Runs,
+    /// The start of a loss whose end is unknown.
+    lost_from: Option<Offset>,
+    /// Intact records of transactions whose marker may be lost.
+    undecided: Runs,
+    /// Intact records of transactions without a marker.
+    open: Runs,
+    /// The producers whose undecided transactions have been reported.
+    reported: BTreeSet<ProducerId>,
+}
+
+impl Omissions {
+    /// An empty range is a loss of unknown size.
+    pub(super) fn add_lost(&mut self, offsets: &Range<Offset>) {
+        match offsets.is_empty() {
+            true => self.lost_from = Some(offsets.start),
+            false => self.lost.add(offsets.clone()),
+        }
+    }
+
+    /// Only committed records are printed. Unlike a consumer, a salvage continues after an open transaction, because
+    /// its marker will never arrive.
+    pub(super) fn decide(
+        &mut self,
+        header: &BatchHeader,
+        outcome: TransactionOutcome,
+        notices: &mut VecDeque<Finding>,
+    ) -> TxnOutcome {
+        let (producer, offsets) = (header.producer_id, header.base_offset..header.next_offset());
+        match outcome {
+            TransactionOutcome::Committed => return TxnOutcome::Committed,
+            TransactionOutcome::Aborted => {}
+            TransactionOutcome::Open => self.open.add(offsets),
+            TransactionOutcome::Unknown => {
+                if self.reported.insert(producer) {
+                    let text = format!(
+                        "skipping a transaction of producer {producer} from offset {} on: its commit or abort marker \
+                         may be lost; --uncommitted prints it",
+                        offsets.start
+                    );
+                    notices.push_back(Finding::new(Severity::Damage, text));
+                }
+                self.undecided.add(offsets);
+            }
+        }
+        TxnOutcome::Aborted
+    }
+
+    pub(super) fn summary(self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        let mut add = |severity, runs: &Runs, verb: &str, reason: &str| {
+            let count: i64 = runs.iter().map(|run| run.end - run.start).sum();
+            if count > 0 {
+                let text = format!("{verb} {}{reason}: {}", plural(count, "offset"), list(runs));
+                findings.push(Finding::new(severity, text));
+            }
+        };
+        add(Severity::Warning, &self.open, "skipped", " of open transactions, which --uncommitted prints");
+        add(Severity::Damage, &self.undecided, "skipped", " of transactions whose outcome is unknown");
+        add(Severity::Damage, &self.lost, "lost", "");
+        let unknown = |start| format!("lost an unknown number of offsets from {start} on");
+        findings.extend(self.lost_from.map(|start| Finding::new(Severity::Damage, unknown(start))));
+        findings
+    }
+}
+
+/// `7, 10 to 19`.
+fn list(runs: &Runs) -> String {
+    let shown = runs.iter().map(|run| match run.end - run.start {
+        1 => run.start.to_string(),
+        _ => format!("{} to {}", run.start, run.end + -1),
+    });
+    shown.collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,297 @@
+//! A [`Directory`] that consists of chosen logs, read as they are now: the partitions of a damaged log directory, a
+//! partition directory by itself, or segment files.
+//!
+//! Such a log is read to its last batch, whatever the high watermark is, and every gap that compaction does not explain
+//! is damage.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use anyhow::{Context as _, bail};
+use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
+use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+use klamm_storage::disk::Access;
+use klamm_storage::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
+use klamm_storage::reader::{DirKind, LogReader, LoneSegment, PartitionDir};
+use klamm_storage::{Damage, DamageKind, Disk as _, RealDisk, StorageError};
+use klamm_types::{Offset, TopicName, TopicPartition};
+
+use super::checks::has_segments;
+use super::{Directory, Finding, Severity, copy_of_stream, require_log_directory};
+use crate::exit::{in_one_line, usage};
+use crate::partitions::no_such_topic;
+
+/// The topic of files whose directory is not named after a partition.
+const UNKNOWN_TOPIC: &str = "unknown";
+
+#[derive(Debug, Default)]
+pub(super) struct Salvage {
+    /// Each log, with the outcomes of its transactions once they are needed.
+    logs: BTreeMap<TopicPartition, (LogReader, OnceLock<TransactionOutcomes>)>,
+    /// Topics that exist, even if all their partitions are lost.
+    topics: Vec<TopicName>,
+    /// Whether reading continues after a corrupt batch.
+    skips_damage: bool,
+}
+
+impl Salvage {
+    pub(super) fn log(&self, partition: &TopicPartition) -> Option<&LogReader> {
+        self.logs.get(partition).map(|(log, _)| log)
+    }
+
+    pub(super) fn partitions_of(&self, topic: &str) -> Option<Vec<i32>> {
+        let own = self.logs.keys().filter(|partition| partition.topic.as_str() == topic);
+        let numbers: Vec<i32> = own.map(|partition| partition.partition).collect();
+        (!numbers.is_empty() || self.topics.iter().any(|it| it.as_str() == topic)).then_some(numbers)
+    }
+
+    pub(super) fn outcome(
+        &self,
+        partition: &TopicPartition,
+        header: &BatchHeader,
+    ) -> Result<TransactionOutcome, StorageError> {
+        let Some((log, known)) = self.logs.get(partition) else { return Ok(TransactionOutcome::Unknown) };
+        if let Some(outcomes) = known.get() {
+            return Ok(outcomes.of(header));
+        }
+        let outcomes = log.transaction_outcomes()?;
+        Ok(known.get_or_init(|| outcomes).of(header))
+    }
+
+    fn add(&mut self, partition: TopicPartition, log: LogReader) -> anyhow::Result<()> {
+        let mut log = log.for_salvage()?;
+        if log.infer_policy()? {
+            let text = format!(
+                "{partition}: the log appears to be compacted, so gaps in its offsets are not reported"
+            );
+            Finding::new(Severity::Warning, text).report();
+        }
+        match self.logs.entry(partition) {
+            Entry::Vacant(place) => _ = place.insert((log, OnceLock::new())),
+            Entry::Occupied(other) => {
+                let (first, second) = (other.get().0.dir().display(), log.dir().display());
+                return Err(usage(format!(
+                    "{first} and {second} both stand for {}: read one at a time",
+                    other.key()
+                )));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Directory {
+    /// Opens the partitions of `topics` in the log directory `dir` that `is_wanted` selects by number, to read every
+    /// intact batch. Damage to the directory's other files is reported, and does not prevent that.
+    pub fn for_salvage(
+        dir: &Path,
+        topics: &[TopicName],
+        is_wanted: impl Fn(i32) -> bool,
+    ) -> anyhow::Result<Self> {
+        let mut directory = Self::blank(dir)?;
+        let folders = directory.reader.dirs()?;
+        if folders.is_empty() {
+            require_log_directory(dir)?;
+        }
+        let whole = Self::load_if_possible(dir, Severity::Damage);
+        let mut salvage = Salvage { skips_damage: true, topics: topics.to_vec(), ..Salvage::default() };
+        for topic in topics {
+            let is_own =
+                |folder: &&PartitionDir| folder.kind == DirKind::Current && folder.partition.topic == *topic;
+            let here: Vec<&PartitionDir> = folders.iter().filter(is_own).collect();
+            let known = whole.as_ref().and_then(|whole| whole.image.as_ref()?.topic(topic.as_str()));
+            let numbers: Vec<i32> = known.iter().flat_map(|known| known.partitions.keys().copied()).collect();
+            anyhow::ensure!(!here.is_empty() || !numbers.is_empty(), no_such_topic(topic.as_str()));
+            for number in numbers.into_iter().filter(|number| is_wanted(*number)) {
+                let partition = TopicPartition::new(topic.clone(), number);
+                if here.binary_search_by(|folder| folder.partition.cmp(&partition)).is_err() {
+                    let text = whole.as_ref().map(|whole| whole.absence(&partition).text).unwrap_or_default();
+                    Finding::new(Severity::Damage, text).report();
+                }
+            }
+            for folder in here.into_iter().filter(|folder| is_wanted(folder.partition.partition)) {
+                let log = log_of_folder(whole.as_ref(), &folder.path, &folder.partition);
+                if let Err(error) = salvage.add(folder.partition.clone(), log) {
+                    Finding::new(Severity::Damage, in_one_line(&error)).report();
+                }
+            }
+        }
+        directory.salvage = Some(salvage);
+        Ok(directory)
+    }
+
+    /// Opens partition directories and segment files, of any name. `-` is standard input. The files of one directory form
+    /// one log. `topic` is used where the name of the directory does not give one. Also returns the topics.
+    pub fn of_paths(
+        paths: &[PathBuf],
+        topic: Option<&TopicName>,
+        skips_damage: bool,
+    ) -> anyhow::Result<(Self, Vec<TopicName>)> {
+        let unnamed =
+            TopicPartition::new(topic.cloned().map_or_else(|| TopicName::new(UNKNOWN_TOPIC), Ok)?, 0);
+        let named = |folder: &Path| PartitionDir::parse(&folder.canonicalize().ok()?);
+        let mut salvage = Salvage { skips_damage, ..Salvage::default() };
+        let mut parents: BTreeMap<PathBuf, Option<Self>> = BTreeMap::new();
+        let (folders, files): (Vec<&PathBuf>, Vec<&PathBuf>) = paths.iter().partition(|path| path.is_dir());
+        for path in &folders {
+            require_segments(path)?;
+            let folder = named(path);
+            let parent =
+                folder.as_ref().filter(|it| it.kind == DirKind::Current).and_then(|it| it.path.parent());
+            let whole =
+                parent.filter(|parent| parent.join(META_PROPERTIES_FILE).exists()).and_then(|parent| {
+                    let load = || Self::load_if_possible(parent, Severity::Warning);
+                    parents.entry(parent.to_owned()).or_insert_with(load).as_ref()
+                });
+            let partition = folder.map_or_else(|| unnamed.clone(), |folder| folder.partition);
+            salvage.add(partition.clone(), log_of_folder(whole, path, &partition))?;
+        }
+        let by_folder = lone_segments(&files)?;
+        let first = folders.first().copied().or(by_folder.keys().next()).context("no segment was named")?;
+        let mut directory = Self::blank(first)?;
+        for (folder, segments) in by_folder {
+            let is_piped = segments.values().all(|segment| segment.copy.is_some());
+            let partition =
+                named(&folder).filter(|_| !is_piped).map_or_else(|| unnamed.clone(), |it| it.partition);
+            salvage
+                .add(partition.clone(), LogReader::detached(RealDisk::new(), &folder, partition, segments))?;
+        }
+        let mut topics: Vec<TopicName> =
+            salvage.logs.keys().map(|partition| partition.topic.clone()).collect();
+        topics.dedup();
+        directory.salvage = Some(salvage);
+        Ok((directory, topics))
+    }
+
+    /// Reports, with `severity`, what is wrong with the directory's own files.
+    fn load_if_possible(dir: &Path, severity: Severity) -> Option<Self> {
+        let loaded = Self::load(dir);
+        let why = match &loaded {
+            Ok((_, damage)) => damage.as_ref().map(Damage::description),
+            Err(error) => Some(in_one_line(error)),
+        };
+        if let Some(why) = why {
+            Finding::new(severity, why).about("only the partition directories are used").report();
+        }
+        loaded.ok().map(|(directory, _)| directory)
+    }
+
+    pub(super) fn skips_damage(&self) -> bool {
+        self.salvage.as_ref().is_some_and(|salvage| salvage.skips_damage)
+    }
+
+    /// A salvage omits the advice to repair, which needs a whole, writable log directory.
+    pub(super) fn finding_of(&self, damage: &Damage) -> Finding {
+        let Some(salvage) = &self.salvage else { return Finding::of(damage) };
+        let is_fatal = damage.kind == DamageKind::Corrupt && !salvage.skips_damage;
+        Finding::new(if is_fatal { Severity::Failure } else { Severity::Damage }, damage.description())
+    }
+}
+
+/// The log in `folder`, with what its log directory `whole` knows about it if that can be read.
+fn log_of_folder(whole: Option<&Directory>, folder: &Path, partition: &TopicPartition) -> LogReader {
+    let found = whole.map(|whole| {
+        let log = whole.log(partition)?;
+        let committed = log
+            .as_ref()
+            .filter(|_| whole.is_replicated(partition))
+            .map(|log| anyhow::Ok((whole.end_offset(partition, log)?, log.log_end_offset()?)));
+        if let Some(Ok((high_watermark, end))) = committed
+            && high_watermark < end
+        {
+            let text =
+                format!("{partition}: the offsets from {high_watermark} on are not known to be replicated");
+            Finding::new(Severity::Warning, text).report();
+        }
+        anyhow::Ok(log)
+    });
+    let log = found.transpose().unwrap_or_else(|error| {
+        Finding::new(Severity::Warning, in_one_line(&error)).about("deleted records may be printed").report();
+        None
+    });
+    log.flatten()
+        .unwrap_or_else(|| LogReader::detached(RealDisk::new(), folder, partition.clone(), BTreeMap::new()))
+}
+
+fn require_segments(folder: &Path) -> anyhow::Result<()> {
+    let shown = folder.display();
+    if LogReader::in_dir(RealDisk::new(), folder).segments()?.is_empty() {
+        if require_log_directory(folder).is_ok() {
+            return Err(usage(format!("{shown} is a log directory: name a topic, and add '-d {shown}'")));
+        }
+        bail!("{shown} has no segments: name a partition directory, or segment files");
+    }
+    Ok(())
+}
+
+/// Whether `path` is a directory with segments in it, or a file that has the name or the first bytes of a segment.
+#[must_use]
+pub fn is_log_path(path: &Path) -> bool {
+    if !path.is_file() {
+        return has_segments(path) && !path.join(META_PROPERTIES_FILE).exists();
+    }
+    let starts_with_batch = || {
+        let mut head = [0; FRAME_SIZE];
+        RealDisk::new().open(path, Access::Read).and_then(|file| file.read_at(&mut head, 0)).ok()?;
+        BatchFrame::parse(&head).ok().filter(|frame| frame.magic == MAGIC)
+    };
+    content_of(path).is_some_and(Content::holds_batches) || starts_with_batch().is_some()
+}
+
+fn content_of(path: &Path) -> Option<Content> {
+    Content::of_renamed(path.file_name()?.to_str()?)
+}
+
+/// Groups `files` by their directory. Indexes and checkpoints among them, as from `orders-0/*`, are ignored.
+fn lone_segments(files: &[&PathBuf]) -> anyhow::Result<BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>>> {
+    let is_segment = |path: &PathBuf| content_of(path).is_none_or(Content::holds_batches);
+    let has_any = files.iter().any(|path| is_segment(path));
+    let mut folders: BTreeMap<PathBuf, BTreeMap<Offset, LoneSegment>> = BTreeMap::new();
+    for path in files.iter().filter(|path| !has_any || is_segment(path)) {
+        let shown = if path.as_os_str() == "-" { Path::new("standard input") } else { path };
+        let (base, segment) = lone_segment(path, shown).with_context(|| shown.display().to_string())?;
+        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+        let other = folders.entry(folder.to_owned()).or_default().insert(base, segment);
+        if let Some(other) = other.filter(|other| other.path != **path) {
+            let (first, second) = (other.path.display(), shown.display());
+            return Err(usage(format!(
+                "{first} and {second} both begin at offset {base}: read one at a time"
+            )));
+        }
+    }
+    Ok(folders)
+}
+
+/// Opens a file or pipe, and finds its base offset in its name or else in its first batch.
+fn lone_segment(path: &Path, shown: &Path) -> anyhow::Result<(Offset, LoneSegment)> {
+    let disk = RealDisk::new();
+    let is_stream = path.as_os_str() == "-" || disk.is_special(path)?;
+    let file = if is_stream { copy_of_stream(&*disk, path)? } else { disk.open(path, Access::Read)? };
+    let copy = is_stream.then(|| file.clone());
+    let segment = LoneSegment { path: shown.to_owned(), bytes: file.len()?, copy };
+    if let Some(Content::Log(base)) = Content::of(&path.file_name().unwrap_or_default().to_string_lossy()) {
+        return Ok((base, segment));
+    }
+    let mut head = [0; FRAME_SIZE];
+    file.read_at(&mut head, 0)?;
+    let frame = BatchFrame::parse(&head).ok().filter(|frame| frame.base_offset >= Offset::ZERO);
+    let written = frame.filter(|frame| frame.magic == MAGIC).map(|frame| frame.base_offset);
+    let base = match (first_intact(&file, u64::MAX)?, content_of(path), written) {
+        (None, _, None) => {
+            bail!("it has no record batches; if it is compressed, pipe it into 'klamm consume -'")
+        }
+        (_, Some(Content::Log(base)), _) | (None, _, Some(base)) => base,
+        (Some(intact), _, Some(base)) if base <= intact => base,
+        // A compressed message set from before Kafka 0.11 has the offset of its last message.
+        (Some(_), ..) if first_intact(&file, 1)?.is_some() => Offset::ZERO,
+        (Some(intact), ..) => {
+            let text =
+                format!("{}: position 0: the records before offset {intact} are unreadable", shown.display());
+            Finding::new(Severity::Damage, text).report();
+            intact
+        }
+    };
+    Ok((base, segment))
+}

@@ -1,0 +1,103 @@
+//! Named clusters: `-b @NAME` stands for the client properties file `$XDG_CONFIG_HOME/klamm/NAME.properties`.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use crate::args::Properties;
+use crate::exit::{bad_file, usage};
+
+const EXTENSION: &str = "properties";
+/// The properties that select the registry have the names of Confluent's clients.
+const REGISTRY_URL: &str = "schema.registry.url";
+const REGISTRY_PREFIX: &str = "schema.registry.";
+const USER_INFO: &str = "basic.auth.user.info";
+const CREDENTIALS_SOURCE: &str = "basic.auth.credentials.source";
+
+#[derive(Clone)]
+pub struct NamedCluster {
+    pub path: PathBuf,
+    pub bootstrap: String,
+    /// The client properties.
+    pub pairs: Vec<(String, String)>,
+    pub registry_url: Option<String>,
+    /// `USER:PASSWORD` for that registry.
+    pub registry_login: Option<String>,
+}
+
+impl NamedCluster {
+    pub(crate) fn read(name: &str, environment: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Self> {
+        let Some(folder) = folder(&environment) else {
+            return Err(usage(format!(
+                "cannot find the cluster @{name}: neither XDG_CONFIG_HOME nor HOME is set"
+            )));
+        };
+        let path = folder.join(format!("{name}.{EXTENSION}"));
+        if name.contains('/') || matches!(path.try_exists(), Ok(false)) {
+            let known: Vec<String> = names_in(&folder).iter().map(|name| format!("@{name}")).collect();
+            let known = match known.as_slice() {
+                [] => "no clusters are defined".to_owned(),
+                known => format!("the known clusters are {}", known.join(", ")),
+            };
+            let path =
+                if name.is_empty() || name.contains('/') { folder.join("NAME.properties") } else { path };
+            return Err(usage(format!(
+                "unknown cluster @{name}: {known}. To define one, write bootstrap.servers=HOST:PORT to {}",
+                path.display()
+            )));
+        }
+        let Properties { bootstrap, pairs } = Properties::read(&path).map_err(bad_file)?;
+        let Some(bootstrap) = bootstrap.filter(|list| !list.trim().is_empty() && !list.starts_with('@'))
+        else {
+            return Err(bad_file(format!(
+                "{}: the cluster has no address: add bootstrap.servers=HOST:PORT",
+                path.display()
+            )));
+        };
+        let mut cluster =
+            Self { path, bootstrap, pairs: Vec::new(), registry_url: None, registry_login: None };
+        for (key, value) in pairs {
+            cluster.set(key, value);
+        }
+        Ok(cluster)
+    }
+
+    fn set(&mut self, key: String, value: String) {
+        match key.strip_prefix(REGISTRY_PREFIX).unwrap_or(&key) {
+            _ if key == REGISTRY_URL => {
+                let first = value.split(',').map(str::trim).find(|url| !url.is_empty());
+                self.registry_url = first.map(str::to_owned);
+            }
+            USER_INFO => self.registry_login = Some(value),
+            CREDENTIALS_SOURCE if value.trim() == "USER_INFO" => {}
+            _ if key.ends_with(".location") => self.pairs.push((key, self.beside(value))),
+            _ => self.pairs.push((key, value)),
+        }
+    }
+
+    /// A name is used from any working directory, so a relative path is first looked for next to the file.
+    fn beside(&self, location: String) -> String {
+        let path = self.path.with_file_name(location.trim());
+        if !location.trim().is_empty() && path.exists() { path.display().to_string() } else { location }
+    }
+}
+
+/// The names of all clusters, sorted.
+#[must_use]
+pub fn names() -> Vec<String> {
+    folder(&crate::args::variable).map(|folder| names_in(&folder)).unwrap_or_default()
+}
+
+fn names_in(folder: &Path) -> Vec<String> {
+    let paths = std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    let files = paths.filter(|path| path.extension().is_some_and(|it| it == EXTENSION) && path.is_file());
+    let mut names: Vec<String> =
+        files.filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned())).collect();
+    names.sort();
+    names
+}
+
+/// The XDG Base Directory Specification requires a relative path to be ignored.
+fn folder(environment: &impl Fn(&str) -> Option<OsString>) -> Option<PathBuf> {
+    let configured = environment("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    Some(configured.or_else(|| Some(Path::new(&environment("HOME")?).join(".config")))?.join("klamm"))
+}
