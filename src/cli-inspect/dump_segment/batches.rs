@@ -1,12 +1,13 @@
 //! Dumps one file of record batches, and reports damage in it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
 use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::disk::DiskFile;
-use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step};
+use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_types::Offset;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};
@@ -41,29 +42,18 @@ pub(super) fn log(
         has_repeats: false,
     };
     while let Some(step) = walk.next()? {
+        if log.dump.position.is_some_and(|first| step.bytes().end <= first) {
+            continue;
+        }
         match step {
             Step::Entry { raw, is_intact } => {
                 log.entry(&raw, is_intact, &mut scratch)?;
                 log.dump.progress.iter().for_each(|bar| bar.inc(raw.bytes.len() as u64));
             }
-            Step::Unreadable(bytes) => {
-                if bytes.is_torn() && log.dump.max_bytes.is_none() {
-                    log.dump
-                        .lines
-                        .trailing(log.dump.output, target, bytes.count)
-                        .map_err(DumpError::Output)?;
-                }
-                if bytes.is_tail
-                    && (file.len()? > bytes.position + bytes.count || log.coverage.is_active(target))
-                {
-                    log.dump.output.warn(format_args!("{target}: {bytes}; the file is being written"));
-                } else {
-                    log.damage(format_args!("{bytes}"));
-                    log.omit(Omission::Unreadable, bytes.count);
-                }
-            }
+            Step::Unreadable(bytes) => log.unreadable(&bytes, &*file)?,
         }
     }
+    log.dump.lines.end(log.dump.output, target).map_err(DumpError::Output)?;
     let Log { order, seen, .. } = log;
     order.report(target, dump.output);
     if seen.has_record_without_key && target.is_renamed && !seen.is_damaged && !order.gaps.is_empty() {
@@ -112,6 +102,25 @@ impl Log<'_, '_> {
         self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
     }
 
+    fn unreadable(&mut self, bytes: &Unreadable, file: &dyn DiskFile) -> Result<(), DumpError> {
+        let (target, end) = (self.target, bytes.position + bytes.count);
+        if bytes.is_torn() && self.dump.max_bytes.is_none() {
+            self.dump.lines.trailing(self.dump.output, target, bytes.count).map_err(DumpError::Output)?;
+        }
+        if bytes.is_tail && (file.len()? > end || self.coverage.is_active(target)) {
+            self.dump.output.warn(format_args!("{target}: {bytes}; the file is being written"));
+            return Ok(());
+        }
+        self.skip(bytes.position..end, bytes)
+    }
+
+    /// Reports bytes in which no records can be read.
+    fn skip(&mut self, bytes: Range<u64>, why: &dyn std::fmt::Display) -> Result<(), DumpError> {
+        self.damage(format_args!("{why}"));
+        self.omit(Omission::Unreadable, bytes.end - bytes.start);
+        self.dump.lines.unreadable(self.dump.output, self.target, bytes).map_err(DumpError::Output)
+    }
+
     fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool, scratch: &mut Scratch) -> Result<(), DumpError> {
         let position = raw.position;
         let read = match raw.frame() {
@@ -122,8 +131,10 @@ impl Log<'_, '_> {
             Err(error) => Err(error),
         };
         if let Err(error) = read.unwrap_or_else(|error| Ok(Err(error)))? {
-            self.damage(format_args!("position {position}: {error}"));
-            self.omit(Omission::Unreadable, raw.bytes.len() as u64);
+            self.skip(
+                position..position + raw.bytes.len() as u64,
+                &format_args!("position {position}: {error}"),
+            )?;
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use klamm_cli_base::output::Output;
 use klamm_record::BatchHeader;
 use klamm_storage::disk::{Access, Disk};
-use klamm_storage::inspect::{Content, OffsetIndexFile};
+use klamm_storage::inspect::{Content, OffsetIndexFile, Runs, first_intact};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::reader::{DirKind, LogReader, PartitionDir};
 use klamm_storage::verify::{
@@ -19,8 +19,6 @@ use klamm_storage::verify::{
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::lines::Target;
-use crate::dump_segment::runs::Runs;
-use crate::dump_segment::targets::first_intact;
 use crate::verify::metadata;
 
 const RESTORE: &str = "restore them from a backup or another replica";

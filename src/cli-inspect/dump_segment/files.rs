@@ -54,7 +54,10 @@ pub(super) struct Dump<'o> {
     pub(super) deep: bool,
     /// Expand directories to their logs only, since entries of other files would be mistaken for records.
     only_batches: bool,
+    refuses_other_files: bool,
     pub(super) max_bytes: Option<u64>,
+    /// `--position`.
+    pub(super) position: Option<u64>,
     pub(super) range: Range,
     /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
@@ -96,7 +99,9 @@ impl<'o> Dump<'o> {
             index_sanity_check: options.index_sanity_check,
             deep,
             only_batches: json && deep && !options.verify_index_only && !options.index_sanity_check,
+            refuses_other_files: false,
             max_bytes: options.max_bytes,
+            position: None,
             range,
             decoder: None,
             conditions: None,
@@ -108,8 +113,22 @@ impl<'o> Dump<'o> {
         }
     }
 
+    /// Prints batches with `lines`, which has no form for the entries of other files.
+    pub(super) fn show_batches(&mut self, lines: impl Lines + 'static) {
+        (self.lines, self.only_batches, self.refuses_other_files) = (Box::new(lines), true, true);
+    }
+
+    /// Like [`Self::show_batches`], for the committed records of intact batches.
+    pub(super) fn show_records(&mut self, lines: impl Lines + 'static) {
+        self.show_batches(lines);
+        (self.deep, self.restore) = (true, Some(Restore::for_format()));
+    }
+
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
-        let found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
+        let mut found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
+        if self.refuses_other_files {
+            found.keep_logs(self.output);
+        }
         for path in &found.ignored {
             self.output.info(format_args!("Ignoring unknown file {}", path.display()));
         }
@@ -131,7 +150,7 @@ impl<'o> Dump<'o> {
             }
         }
         self.progress.iter().for_each(ProgressBar::finish_and_clear);
-        if self.max_bytes.is_none() {
+        if self.max_bytes.is_none() && self.position.is_none() {
             self.is_damaged |= coverage.report(&self.range.offsets(), self.output);
         }
         if let Some(restore) = &self.restore {

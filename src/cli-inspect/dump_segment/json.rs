@@ -7,12 +7,13 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::terminal::escape_json;
+use klamm_cli_base::internal_topics::control_json;
 use klamm_cli_base::output::Output;
-use klamm_record::{Codec, ControlKey, ControlType, Headers, LegacyMessage, RecordRef, TimestampType};
+use klamm_record::{Codec, Headers, LegacyMessage, RecordRef, TimestampType};
 use klamm_types::Offset;
 use serde_json::{Map, Value, json};
 
-use crate::dump_segment::decode::{Control, RecordDecoder, Rendered, control};
+use crate::dump_segment::decode::{RecordDecoder, Rendered};
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};
 
 pub(super) struct JsonLines {
@@ -67,10 +68,6 @@ fn contents(
 }
 
 impl Lines for JsonLines {
-    fn begin(&mut self, _out: &mut Output, _target: &Target) -> io::Result<()> {
-        Ok(())
-    }
-
     fn batch(&mut self, out: &mut Output, target: &Target, line: &BatchLine<'_>) -> io::Result<()> {
         if self.deep {
             return Ok(());
@@ -290,18 +287,6 @@ impl<'a> Object<'a> {
             self.out.push(b'}');
         }
         self.out.push(b']');
-    }
-}
-
-fn control_json(record: &RecordRef<'_>) -> Value {
-    let kind = record.key.and_then(ControlKey::parse).map_or(ControlType::Unknown(-1), |key| key.kind);
-    match control(kind, record.value) {
-        Ok(Control::End { marker, coordinator_epoch }) => {
-            json!({"type": marker, "coordinator_epoch": coordinator_epoch})
-        }
-        Ok(Control::Message { label, json }) => json!({"type": label.trim_end_matches(':'), "data": json}),
-        Ok(Control::Unknown { id }) => json!({"type": id}),
-        Err(why) => json!({"type": kind.id(), "error": why}),
     }
 }
 

@@ -1,8 +1,9 @@
-//! The interface to the two output formats. [`Lines`] is implemented for the text of `kafka-dump-log` (`text.rs`) and
-//! for JSON (`json.rs`).
+//! The interface to the output formats. [`Lines`] is implemented for the text of `kafka-dump-log` (`text.rs`), JSON
+//! (`json.rs`), `--batches` (`table.rs`), `--format` (`format.rs`) and `--next-intact` (`next_intact.rs`).
 
 use std::fmt;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -89,39 +90,63 @@ pub(super) enum Field {
 /// An entry of an index, a snapshot or a checkpoint: names as Kafka prints them, and values.
 pub(super) type Entry<'a> = &'a [(&'a str, Field)];
 
-/// An output format.
+/// An output format. By default, a part is not printed.
 pub(super) trait Lines {
     /// Prints the heading of a file.
-    fn begin(&mut self, out: &mut Output, target: &Target) -> io::Result<()>;
+    fn begin(&mut self, _out: &mut Output, _target: &Target) -> io::Result<()> {
+        Ok(())
+    }
     /// A batch of magic 2.
-    fn batch(&mut self, out: &mut Output, target: &Target, line: &BatchLine<'_>) -> io::Result<()>;
+    fn batch(&mut self, _out: &mut Output, _target: &Target, _line: &BatchLine<'_>) -> io::Result<()> {
+        Ok(())
+    }
     /// A record of that batch.
     fn record(
         &mut self,
-        out: &mut Output,
-        target: &Target,
-        line: &BatchLine<'_>,
-        record: &RecordRef<'_>,
-    ) -> io::Result<()>;
+        _out: &mut Output,
+        _target: &Target,
+        _line: &BatchLine<'_>,
+        _record: &RecordRef<'_>,
+    ) -> io::Result<()> {
+        Ok(())
+    }
     /// A top-level message of magic 0 or 1.
     fn legacy_batch(
         &mut self,
-        out: &mut Output,
-        target: &Target,
-        position: u64,
-        message: &LegacyMessage<'_>,
-    ) -> io::Result<()>;
+        _out: &mut Output,
+        _target: &Target,
+        _position: u64,
+        _message: &LegacyMessage<'_>,
+    ) -> io::Result<()> {
+        Ok(())
+    }
     /// A record of such a message: the message itself, or one inside a compressed wrapper.
     fn legacy_record(
         &mut self,
-        out: &mut Output,
-        target: &Target,
-        message: &LegacyMessage<'_>,
-    ) -> io::Result<()>;
+        _out: &mut Output,
+        _target: &Target,
+        _message: &LegacyMessage<'_>,
+    ) -> io::Result<()> {
+        Ok(())
+    }
     /// An entry of an index, snapshot or checkpoint.
-    fn entry(&mut self, out: &mut Output, target: &Target, entry: Entry<'_>) -> io::Result<()>;
+    fn entry(&mut self, _out: &mut Output, _target: &Target, _entry: Entry<'_>) -> io::Result<()> {
+        Ok(())
+    }
     /// A sentence about the whole file: "is empty", "passed sanity check".
-    fn remark(&mut self, out: &mut Output, target: &Target, remark: &str) -> io::Result<()>;
+    fn remark(&mut self, _out: &mut Output, _target: &Target, _remark: &str) -> io::Result<()> {
+        Ok(())
+    }
     /// Reports bytes after the last complete batch.
-    fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()>;
+    fn trailing(&mut self, _out: &mut Output, _target: &Target, _count: u64) -> io::Result<()> {
+        Ok(())
+    }
+    /// Bytes that are not a batch.
+    fn unreadable(&mut self, _out: &mut Output, _target: &Target, _bytes: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
+    /// Follows the last batch of a file.
+    fn end(&mut self, _out: &mut Output, _target: &Target) -> io::Result<()> {
+        Ok(())
+    }
 }

@@ -7,15 +7,18 @@ mod batches;
 mod coverage;
 mod decode;
 mod files;
+mod format;
+mod hex;
 mod indexes;
 mod java_json;
 mod java_text;
 mod json;
 mod lines;
+mod next_intact;
 mod range;
 mod restore;
-mod runs;
 mod summary;
+mod table;
 mod targets;
 mod text;
 mod transactions;
@@ -25,6 +28,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
@@ -34,9 +38,16 @@ use klamm_types::{Clock, SystemClock};
 
 use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
 use crate::dump_segment::files::{Dump, OutputOptions};
+use crate::dump_segment::format::FormatLines;
 use crate::dump_segment::lines::RecordOptions;
+use crate::dump_segment::next_intact::NextIntact;
 use crate::dump_segment::range::{Bound, Range};
+use crate::dump_segment::table::BatchTable;
 use crate::verify::paths;
+
+/// The flags that concern records, which the views of whole batches do not show.
+const RECORD_FLAGS: [&str; 6] =
+    ["deep_iteration", "print_data_log", "conditions", "decoder", "key_decoder_class", "value_decoder_class"];
 
 /// Print the contents of segments and other files of a log directory.
 ///
@@ -56,11 +67,16 @@ use crate::verify::paths;
 /// of corrupt batches and of aborted or open transactions are then skipped and counted on stderr. Use 'set -o pipefail'
 /// to see the exit code.
 #[derive(Debug, clap::Args)]
+#[command(group = clap::ArgGroup::new("view").conflicts_with_all(["summary", "verify_index_only", "index_sanity_check"]))]
 #[command(after_help = "\
 Examples:
   klamm dump-segment /var/lib/klamm/orders-0/00000000000000000000.log --print-data-log
   klamm dump-segment /var/lib/klamm/orders-0 --summary
   klamm dump-segment -d /var/lib/klamm orders --summary
+  klamm dump-segment /var/lib/klamm/orders-0 --batches
+  klamm dump-segment /var/lib/klamm/orders-0 -f '%o %k: %s\\n'
+  klamm dump-segment /var/lib/klamm/orders-0 --next-intact
+  klamm dump-segment /var/lib/klamm/orders-0 --hex --from 1000 | less
   zcat segment.log.gz | klamm dump-segment - --print-data-log
   klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration --from 1000 --to 1010
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --from @-15m | jq .value
@@ -71,10 +87,10 @@ Examples:
 pub struct Args {
     /// Files, directories, or - for standard input; with -d, also topics and paths inside that directory [default: the
     /// whole directory]
-    #[arg(value_name = "PATH")]
+    #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
-    /// Like PATH, but separated by commas
+    /// Files or directories, separated by commas
     #[arg(long, value_name = "FILE,…", value_delimiter = ',')]
     files: Vec<PathBuf>,
 
@@ -95,6 +111,27 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["deep_iteration", "print_data_log"])]
     summary: bool,
 
+    /// Print a table of batches that fits 80 columns
+    #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS)]
+    batches: bool,
+
+    /// Print the committed records of intact batches using a format string; see 'klamm consume'
+    #[arg(short = 'f', long, value_name = "FORMAT", group = "view", conflicts_with = "json")]
+    format: Option<String>,
+
+    /// Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position
+    /// selects the batch [default: the first damaged one, or else the first]
+    #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["to", "max_bytes"])]
+    hex: bool,
+
+    /// Print each damaged range of bytes with the next intact batch, at which 'klamm verify --repair' would continue
+    #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["from", "to"])]
+    next_intact: bool,
+
+    /// Start at the batch, or the damaged range, that contains this byte of the file
+    #[arg(long, value_name = "BYTE", conflicts_with_all = ["summary", "from"])]
+    position: Option<u64>,
+
     /// Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     from: Option<String>,
@@ -103,7 +140,7 @@ pub struct Args {
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     to: Option<String>,
 
-    /// With --deep-iteration or --print-data-log, show only records that satisfy this jq condition; see 'klamm consume'
+    /// With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see 'klamm consume'
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
     conditions: Vec<String>,
 
@@ -181,11 +218,11 @@ struct KafkaOptions {
 impl KafkaOptions {
     fn decoder(&self) -> RecordDecoder {
         if self.offsets_decoder {
-            RecordDecoder::Coordinator { family: "group_records" }
+            RecordDecoder::Coordinator { family: GROUP_RECORDS }
         } else if self.transaction_log_decoder {
-            RecordDecoder::Coordinator { family: "transaction_records" }
+            RecordDecoder::Coordinator { family: TRANSACTION_RECORDS }
         } else if self.share_group_state_decoder {
-            RecordDecoder::Coordinator { family: "share_state_records" }
+            RecordDecoder::Coordinator { family: SHARE_STATE_RECORDS }
         } else if self.cluster_metadata_decoder {
             RecordDecoder::ClusterMetadata
         } else if self.remote_log_metadata_decoder {
@@ -227,6 +264,15 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.summary {
         return summary::run(&paths, args.json, output);
     }
+    if args.hex {
+        return hex::run(
+            &paths,
+            hex::Wanted { position: args.position, from: range.from },
+            args.json,
+            output,
+        );
+    }
+    let records = args.kafka.records(output.is_terminal() && !args.raw);
     let conditions = Conditions::compile(&args.conditions)?;
     let runtime = Runtime::new(1)?;
     let registry =
@@ -238,6 +284,14 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         range,
         output,
     );
+    dump.position = args.position;
+    match &args.format {
+        Some(format) => dump.show_records(FormatLines::new(format, records)?),
+        None if args.next_intact => dump.show_batches(NextIntact::new(args.json)),
+        None if args.batches && !args.json => dump.show_batches(BatchTable::default()),
+        None if args.batches => dump.show_batches(json::JsonLines::new(records, false)),
+        None => {}
+    }
     dump.conditions = Some(conditions).filter(|conditions| !conditions.is_empty());
     dump.decoder = registry.map(|registry| {
         Decoder::new(registry, runtime.handle().clone(), args.decoding, !args.conditions.is_empty())

@@ -1,15 +1,16 @@
-//! Restore mode, whose output is input for `produce --json`. Its lines do not say whether a record is valid or
-//! committed, so all other records are skipped and counted.
+//! Restore mode, for `--format` and for output that is input for `produce --json`. Its lines do not say whether a record
+//! is valid or committed, so all other records are skipped and counted.
 
 use std::collections::BTreeMap;
 
 use klamm_cli_base::output::Output;
 use klamm_record::BatchHeader;
 use klamm_storage::Disk;
+use klamm_storage::inspect::TransactionOutcome;
 
 use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::lines::Target;
-use crate::dump_segment::transactions::{Outcome, Outcomes};
+use crate::dump_segment::transactions::Outcomes;
 
 /// Why data is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,8 +25,9 @@ pub(super) enum Omission {
 }
 
 impl Omission {
-    fn reason(self) -> &'static str {
+    fn reason(self, has_format: bool) -> &'static str {
         match self {
+            Self::Corrupt if has_format => "of corrupt batches; --print-data-log or --hex shows them",
             Self::Corrupt => "of corrupt batches; omit --skip-record-metadata to show them",
             Self::Unreadable => "in which no records can be read",
             Self::Repeated => "also present in an earlier segment of the same directory",
@@ -41,9 +43,14 @@ pub(super) struct Restore {
     /// The transaction outcomes for the current log, loaded at its first transactional batch.
     outcomes: Outcomes,
     omitted: BTreeMap<Omission, u64>,
+    has_format: bool,
 }
 
 impl Restore {
+    pub(super) fn for_format() -> Self {
+        Self { has_format: true, ..Self::default() }
+    }
+
     /// Why the records of an intact batch must be skipped, if they must.
     pub(super) fn omission(
         &mut self,
@@ -62,10 +69,10 @@ impl Restore {
             self.outcomes = Outcomes::read(disk, log, later, following, || coverage.is_compacted(log));
         }
         match self.outcomes.of(header) {
-            Outcome::Committed => None,
-            Outcome::Aborted => Some(Omission::Aborted),
-            Outcome::Open => Some(Omission::Open),
-            Outcome::Unknown => Some(Omission::Undecided),
+            TransactionOutcome::Committed => None,
+            TransactionOutcome::Aborted => Some(Omission::Aborted),
+            TransactionOutcome::Open => Some(Omission::Open),
+            TransactionOutcome::Unknown => Some(Omission::Undecided),
         }
     }
 
@@ -79,7 +86,7 @@ impl Restore {
         for (&why, &count) in self.omitted.iter().filter(|(_, count)| **count > 0) {
             let unit = if why == Omission::Unreadable { "byte" } else { "record" };
             let plural = if count == 1 { "" } else { "s" };
-            let message = format!("skipped {count} {unit}{plural} {}", why.reason());
+            let message = format!("skipped {count} {unit}{plural} {}", why.reason(self.has_format));
             match why {
                 Omission::Aborted => output.info(message),
                 Omission::Open => output.warn(message),

@@ -239,7 +239,7 @@ fn as_json(log: &Target, segment: &Segment) -> serde_json::Value {
     })
 }
 
-fn time(timestamp_ms: Option<i64>) -> String {
+pub(super) fn time(timestamp_ms: Option<i64>) -> String {
     let time = timestamp_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
     time.map(|time| format!("{time:.3}")).unwrap_or_default()
 }

@@ -1,23 +1,20 @@
 //! Expands paths to the files to dump. Files in a directory are identified by name. A file or pipe given explicitly is
 //! identified by its content if its name is not one of Kafka's.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, IsTerminal as _, Read};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_cli_base::directory::copy_of_stream;
 use klamm_cli_base::output::Output;
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::disk::{Access, Disk, DiskFile};
-use klamm_storage::inspect::{Content, LogWalk, Step};
+use klamm_storage::inspect::{Content, first_intact};
 use klamm_storage::{checkpoint, producer_snapshot};
-use klamm_types::{Offset, TopicPartition, random};
+use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::lines::Target;
 
-/// A pipe without a batch in this many bytes is rejected, since it may never end.
-const PIPE_PROBE_BYTES: u64 = 128 << 20;
 /// A larger file is not tested for being a checkpoint or snapshot.
 const SMALL_PROBE_BYTES: u64 = 16 << 20;
 /// The signature and decompression command of each compression format.
@@ -66,6 +63,16 @@ impl Discovered {
             found.targets.append(&mut added);
         }
         found
+    }
+
+    /// Reports and removes the files that hold no batches. Named among logs, as by `orders-0/*`, they are no error.
+    pub(super) fn keep_logs(&mut self, output: &mut Output) {
+        let (logs, others): (Vec<_>, Vec<_>) =
+            std::mem::take(&mut self.targets).into_iter().partition(|target| target.content.holds_batches());
+        for other in others.iter().filter(|_| logs.is_empty()) {
+            self.fail(format!("{other} has no record batches: name a .log file, or its directory"), output);
+        }
+        self.targets = logs;
     }
 
     fn folder(&mut self, disk: &dyn Disk, folder: &Path, output: &mut Output) {
@@ -120,14 +127,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
     if !is_stream && let Some(content) = by_name.filter(|content| content.holds_batches()) {
         return Ok(Target::new(path.to_owned(), content, partition));
     }
-    let file = match is_stream {
-        true if is_stdin && io::stdin().is_terminal() => {
-            return Err("standard input is a terminal: pipe a segment into it, or name a file".to_owned());
-        }
-        true if is_stdin => spool(disk, &mut io::stdin().lock()),
-        true => File::open(path).and_then(|mut stream| spool(disk, &mut stream)),
-        false => disk.open(path, Access::Read),
-    };
+    let file = if is_stream { copy_of_stream(disk, path) } else { disk.open(path, Access::Read) };
     let file = file.map_err(failed)?;
     // Indexes are opened by path, and a pipe can be read only once.
     let hint = Content::of_renamed(&name).filter(|content| !is_stream || content.holds_batches());
@@ -140,27 +140,6 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
         Err(why) if is_stream => Err(format!("{shown}: {why}")),
         Err(why) => Err(format!("Ignoring unknown file {shown}: {why}")),
     }
-}
-
-/// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
-fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
-    let folder = std::env::temp_dir();
-    let in_dir = |error: io::Error| {
-        io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", folder.display()))
-    };
-    let path = folder.join(format!("klamm-{}", random::id()));
-    let mut copy = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(in_dir)?;
-    let file = disk.open(&path, Access::Read);
-    std::fs::remove_file(&path).map_err(in_dir)?;
-    let file = file.map_err(in_dir)?;
-    let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_dir)?;
-    if probed == PIPE_PROBE_BYTES {
-        if first_intact(&file, u64::MAX)?.is_none() {
-            return Err(io::Error::other(format!("its first {probed} bytes contain no record batch")));
-        }
-        io::copy(stream, &mut copy).map_err(in_dir)?;
-    }
-    Ok(file)
 }
 
 /// Identifies a file by its content, or explains why it is not a Kafka file. `hint` comes from its name.
@@ -186,21 +165,6 @@ fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Resul
              which gives its base offset"
             .to_owned(),
     }))
-}
-
-/// The base offset of the first intact batch within `steps_max` entries.
-pub(super) fn first_intact(file: &Arc<dyn DiskFile>, steps_max: u64) -> io::Result<Option<Offset>> {
-    let mut walk = LogWalk::new(Arc::clone(file), 0, u64::MAX)?;
-    for _ in 0..steps_max {
-        match walk.next()? {
-            Some(Step::Entry { raw, is_intact: true }) => {
-                return Ok(raw.frame().ok().map(|it| it.base_offset));
-            }
-            Some(_) => {}
-            None => break,
-        }
-    }
-    Ok(None)
 }
 
 /// Recognizes a log whose only batch is corrupt or truncated by its header.

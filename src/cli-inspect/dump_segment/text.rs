@@ -3,13 +3,14 @@
 use std::io::{self, Write};
 
 use klamm_cli_base::format::terminal::{escape_json, escape_text};
+use klamm_cli_base::internal_topics::{Control, control};
 use klamm_cli_base::output::Output;
 use klamm_record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
 use klamm_storage::inspect::Content;
 use klamm_types::Offset;
 use serde_json::Value;
 
-use crate::dump_segment::decode::{Control, Rendered, control};
+use crate::dump_segment::decode::Rendered;
 use crate::dump_segment::java_json;
 use crate::dump_segment::java_text::java_text;
 use crate::dump_segment::lines::{BatchLine, Entry, Field, Lines, RecordOptions, Target};

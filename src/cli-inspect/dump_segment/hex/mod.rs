@@ -1,0 +1,53 @@
+//! `--hex`: the bytes of one batch, field by field.
+
+mod crc;
+mod fields;
+mod print;
+mod select;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_storage::verify::RegularFiles;
+use klamm_storage::{Disk, RealDisk};
+pub(super) use select::Wanted;
+
+use crate::dump_segment::range::Bound;
+use crate::dump_segment::targets::Discovered;
+
+pub(super) fn run(
+    paths: &[PathBuf],
+    wanted: Wanted,
+    json: bool,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let disk: Arc<dyn Disk> = RegularFiles::on(RealDisk::new());
+    let mut found = Discovered::at(&*disk, paths, true, output);
+    found.keep_logs(output);
+    if found.has_failed {
+        return Ok(Exit::Failed);
+    }
+    let Some((target, chosen)) = select::find(&*disk, &found.targets, wanted)? else {
+        match (wanted.position, wanted.from) {
+            (Some(position), _) => bail!("position {position} is beyond the end of the file"),
+            (_, Some(Bound::Offset(offset))) => bail!("there is no batch at or after offset {offset}"),
+            (_, Some(Bound::TimeMs(_))) => bail!("there is no batch at or after that time"),
+            (None, None) => bail!("there is no batch: the log is empty"),
+        }
+    };
+    let bytes = chosen.read(&*disk, target).with_context(|| target.to_string())?;
+    let sections = fields::annotate(&bytes, &chosen);
+    match json {
+        true => print::json(&sections, target, output)?,
+        false => print::text(&sections, target, output)?,
+    }
+    let marks = sections.iter().flat_map(|section| &section.fields).flat_map(|field| &field.marks);
+    match marks.map(|mark| &mark.why).next() {
+        Some(why) => output.error(format_args!("{target}: position {}: {why}", chosen.bytes.start)),
+        None => return Ok(Exit::Done),
+    }
+    Ok(Exit::Damage)
+}
