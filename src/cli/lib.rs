@@ -6,6 +6,7 @@
 //!
 //! `man/` and `completions/` are generated from this tree; `tests/it/manual.rs` fails when they are stale.
 
+pub mod completion;
 mod embedded;
 pub mod flag_aliases;
 pub mod manual;
@@ -89,7 +90,7 @@ enum Command {
     Check(check::Args),
     Bench(bench::Args),
     Man(manual::ManArgs),
-    Completions(manual::CompletionsArgs),
+    Completions(completion::Args),
 }
 
 impl Command {
@@ -123,7 +124,7 @@ impl Command {
             Self::Check(args) => check::run(&args, output),
             Self::Bench(args) => bench::run(args, output),
             Self::Man(args) => manual::print_page(&args, output),
-            Self::Completions(args) => manual::print_completions(&args, output),
+            Self::Completions(args) => completion::run(&args, output),
         }
     }
 }

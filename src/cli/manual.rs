@@ -1,5 +1,4 @@
-//! `klamm man` and `klamm completions`. Both are generated from the clap definition at run time, so they need no
-//! installed files.
+//! `klamm man`. The pages are generated from the clap definition at run time, so they need no installed files.
 
 use std::io::{self, Write as _};
 use std::process::{Command as Process, Stdio};
@@ -7,7 +6,6 @@ use std::process::{Command as Process, Stdio};
 use anyhow::{Context as _, anyhow};
 use clap::Command;
 use clap::builder::Resettable;
-use clap_complete::Shell;
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 use klamm_cli_base::exit::{Exit, usage};
@@ -31,19 +29,6 @@ pub struct ManArgs {
     /// A command, or klamm.properties for the configuration keys [default: klamm itself]
     #[arg(value_name = "COMMAND")]
     names: Vec<String>,
-}
-
-/// Print a shell completion script.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Examples:
-  klamm completions bash > ~/.local/share/bash-completion/completions/klamm
-  source <(klamm completions bash)
-  klamm completions zsh > \"${fpath[1]}/_klamm\"
-  klamm completions fish > ~/.config/fish/completions/klamm.fish")]
-pub struct CompletionsArgs {
-    /// Shell to generate the script for
-    shell: Shell,
 }
 
 pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
@@ -71,18 +56,6 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     // A broken pipe means that the user quit the pager early.
     let _ = man.stdin.take().map(|mut stdin| stdin.write_all(&page));
     if man.wait()?.success() { Ok(Exit::Done) } else { Err(anyhow!(instead())) }
-}
-
-pub fn print_completions(args: &CompletionsArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    output.write_all(&completions(args.shell))?;
-    Ok(Exit::Done)
-}
-
-#[must_use]
-pub fn completions(shell: Shell) -> Vec<u8> {
-    let mut text = Vec::new();
-    clap_complete::generate(shell, &mut command(), "klamm", &mut text);
-    text
 }
 
 /// All manual pages, with their file names.

@@ -79,7 +79,7 @@ fn every_documented_configuration_key_stands_in_the_manual() {
 fn completions_are_fresh() {
     let mut expected = Files::new();
     for (shell, name) in [(Shell::Bash, "klamm.bash"), (Shell::Zsh, "_klamm"), (Shell::Fish, "klamm.fish")] {
-        expected.insert(name.to_owned(), klamm_cli::manual::completions(shell));
+        expected.insert(name.to_owned(), klamm_cli::completion::script(shell));
     }
     settle("completions", &expected);
 }

@@ -1,0 +1,147 @@
+//! Decides which names belong at the cursor, and finds them. An argument's value name tells, so a new command needs no
+//! code here.
+
+use std::sync::mpsc;
+use std::time::Duration;
+
+use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches as _};
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::groups::requests;
+use klamm_cli_base::groups::stored::StoredGroups;
+use klamm_cli_base::named_clusters;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::runtime::Runtime;
+use klamm_client::{ClientOptions, Topics};
+
+use super::line::{CURSOR, Line};
+use super::tree;
+
+/// How long the user waits for a cluster or a directory.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// The ids and flags of the arguments that select what is asked.
+const CONNECTION_FLAGS: [(&str, &str); 4] =
+    [("bootstrap", "-b"), ("dir", "-d"), ("command_config", "-F"), ("x", "-X")];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Topic,
+    Group,
+    Cluster,
+}
+
+impl Kind {
+    /// The kind of names that `arg` takes when `typed` is its start, and the text before each name.
+    pub(super) fn of(arg: &Arg, typed: &str) -> Option<(Self, &'static str)> {
+        if arg.get_id() == "bootstrap" {
+            return Some((Self::Cluster, "@"));
+        }
+        forms(arg).find_map(|form| match form {
+            "TOPIC" | "TOPICS" | "SRC" | "DST" => Some((Self::Topic, "")),
+            "GROUP" | "GROUPS" => Some((Self::Group, "")),
+            "ENTITY" | "RESOURCE" => [(Self::Topic, "topic:"), (Self::Group, "group:")]
+                .into_iter()
+                .find(|(_, prefix)| typed.starts_with(prefix)),
+            _ => None,
+        })
+    }
+}
+
+/// The first word of each alternative in a value name: `FILE` and `TOPIC` for `FILE|TOPIC[:PARTITIONS]`.
+fn forms(arg: &Arg) -> impl Iterator<Item = &str> {
+    let alternatives = arg.get_value_names().into_iter().flatten().flat_map(|name| name.split('|'));
+    alternatives.filter_map(|form| form.split(|character: char| !character.is_ascii_uppercase()).next())
+}
+
+pub(super) struct Question {
+    kind: Kind,
+    prefix: &'static str,
+    /// The start of the value.
+    pub(super) typed: String,
+    /// What precedes the value in its word, such as `--group=`.
+    pub(super) option: String,
+    /// Whether the shell should offer files if no name matches.
+    pub(super) may_be_path: bool,
+    /// The flags on the line that select the cluster or directory.
+    connection: Vec<String>,
+}
+
+impl Question {
+    /// `None` if no name belongs at the cursor.
+    pub(super) fn of(line: &Line) -> Option<Self> {
+        let tree = tree::lenient();
+        let words = line.words.iter().skip_while(|word| word.contains('=') && !word.contains(CURSOR));
+        let all = tree.clone().try_get_matches_from(words).ok()?;
+        let (mut command, mut matches) = (&tree, &all);
+        while let Some((name, below)) = matches.subcommand() {
+            (command, matches) = (command.find_subcommand(name)?, below);
+        }
+        let (arg, value) = command.get_arguments().find_map(|arg| {
+            Some((arg, values(matches, arg.get_id().as_str()).find(|value| value.ends_with(CURSOR))?))
+        })?;
+        let option = line.words.iter().find(|word| word.ends_with(CURSOR))?.strip_suffix(value)?;
+        let typed = value.trim_end_matches(CURSOR);
+        let (kind, prefix) = Kind::of(arg, typed).filter(|_| option.is_empty() || option.ends_with('='))?;
+        let flagged = CONNECTION_FLAGS
+            .iter()
+            .flat_map(|(id, flag)| values(matches, id).map(move |value| format!("{flag}={value}")));
+        let connection: Vec<String> = flagged.collect();
+        let may_be_path = forms(arg).any(|form| matches!(form, "PATH" | "FILE"));
+        let is_path = kind == Kind::Topic && (typed.contains('/') || typed.starts_with(['.', '~']));
+        if is_path || (may_be_path && connection.is_empty()) {
+            return None;
+        }
+        Some(Self {
+            kind,
+            prefix,
+            typed: typed.to_owned(),
+            option: option.to_owned(),
+            may_be_path,
+            connection,
+        })
+    }
+
+    /// The values, sorted; none if the lookup fails or takes too long.
+    pub(super) fn answer(&self) -> Vec<String> {
+        let (kind, flags, (sender, receiver)) = (self.kind, self.connection.clone(), mpsc::channel());
+        // The thread ends with the process, whatever it is waiting for.
+        let _ =
+            std::thread::Builder::new().spawn(move || sender.send(look_up(kind, flags).unwrap_or_default()));
+        let mut names = receiver.recv_timeout(TIMEOUT).unwrap_or_default();
+        let wants_internal = kind != Kind::Topic || self.typed.len() > self.prefix.len();
+        names.retain(|name| wants_internal || !name.starts_with("__"));
+        names.sort();
+        names.dedup();
+        names.iter().map(|name| format!("{}{name}", self.prefix)).collect()
+    }
+}
+
+fn values<'m>(matches: &'m ArgMatches, id: &str) -> impl Iterator<Item = &'m str> + use<'m> {
+    matches.try_get_many::<String>(id).ok().flatten().into_iter().flatten().map(String::as_str)
+}
+
+/// Creates no topic, and neither locks nor writes a directory.
+fn look_up(kind: Kind, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
+    if kind == Kind::Cluster {
+        return Ok(named_clusters::names());
+    }
+    let parser =
+        Connection::augment_args(Command::new("klamm").no_binary_name(true).args_override_self(true));
+    let connection = Connection::from_arg_matches(&parser.try_get_matches_from(flags)?)?;
+    if let Target::Dir(dir) = connection.target()? {
+        let directory = Directory::open(&dir)?;
+        return Ok(match kind {
+            Kind::Group => StoredGroups::read(directory)?.list().into_iter().map(|it| it.group).collect(),
+            _ => directory.topics()?.into_iter().map(|it| it.topic).collect(),
+        });
+    }
+    Runtime::new(0)?.block_on(async {
+        // A refused connection is not retried.
+        let once = |options: &mut ClientOptions| options.bootstrap_timeout = Duration::ZERO;
+        let cluster = connection.cluster_with(&mut Output::discard(), once).await?;
+        Ok(match kind {
+            Kind::Group => requests::list(&cluster).await.0.into_iter().map(|it| it.group).collect(),
+            _ => cluster.metadata(Topics::All).await?.topics.keys().cloned().collect(),
+        })
+    })
+}

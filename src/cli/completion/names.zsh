@@ -1,0 +1,17 @@
+# Completes the name of a topic, group or cluster. Fails if something else is expected at the cursor.
+_klamm_names() {
+    local line="${(j: :)words[1,CURRENT-1]} $QIPREFIX$IPREFIX$PREFIX" rest=" ${(j: :)words[CURRENT+1,-1]}"
+    local program=$words[1] names expl
+    whence -p -- $program > /dev/null || program=klamm
+    names=$(
+        # klamm expands the variables on the line itself, so that nothing on it is executed.
+        names=$line$rest
+        while [[ $names =~ '[$][{]?([A-Za-z_][A-Za-z0-9_]*)(.*)' ]]; do
+            names=$match[2]
+            export $match[1]
+        done > /dev/null 2>&1
+        command $program completions zsh --line "$line" --rest "$rest" 2> /dev/null < /dev/null
+    ) || return 1
+    _wanted names expl name compadd -- ${(f)names}
+    return 0
+}
