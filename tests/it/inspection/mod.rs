@@ -1,9 +1,15 @@
-//! What `dump-segment` and `verify` make of damaged, renamed and missing files, and the CSV of committed offsets.
+//! What `dump-segment`, `verify` and `consume` make of damaged, renamed and missing files; the CSV of committed offsets;
+//! named clusters, and completion.
 
+mod completion;
+mod internal_topics;
 mod missing;
+mod named_clusters;
 mod named_files;
 mod offsets_csv;
 mod restore;
+mod salvage;
+mod views;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -90,4 +96,9 @@ fn values(said: &Said) -> Vec<String> {
 
 fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-R").args([from, to]).status().unwrap().success());
+}
+
+/// A path among the directories that Apache Kafka wrote.
+fn of_kafka(name: &str) -> String {
+    format!("{}/testdata/kafka/{name}", env!("CARGO_MANIFEST_DIR"))
 }

@@ -1,0 +1,78 @@
+//! The names that the completion scripts offer.
+
+use std::net::TcpListener;
+use std::process::Command;
+
+use super::{Desk, of_kafka};
+use crate::serving::{Serving, run};
+
+/// The names at the `|` in `line`; `None` if the shell completes something else there.
+fn names(desk: &Desk, line: &str) -> Option<String> {
+    let (typed, rest) = line.split_once('|').unwrap();
+    let mut command = desk.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
+    let said = run(command.env("XDG_CONFIG_HOME", desk.path("")).env("D", of_kafka("clean")));
+    assert_eq!(said.err, "", "{line}");
+    (said.code != Some(4)).then(|| said.well().lines().collect::<Vec<_>>().join(" "))
+}
+
+#[test]
+fn names_are_offered_where_an_argument_takes_them() {
+    let desk = Desk::new();
+    for (line, expected) in [
+        ("consume -d $D tr|", Some("transactions trimmed")),
+        ("consume -e binary tri| --dir=$D", Some("trimmed")),
+        ("tail -d $D __t|", Some("__transaction_state")),
+        ("get -d $D tri|", Some("trimmed")),
+        ("get -d $D trimmed tri|", None),
+        ("pipe -d $D binary tri|", Some("trimmed")),
+        ("produce -d $D trimmed tri|", None),
+        ("offsets get -d $D tri|", Some("trimmed")),
+        ("configs get -d $D topic:tri|", Some("topic:trimmed")),
+        ("dump-segment -d $D tri|", Some("trimmed")),
+        ("dump-segment tri|", None),
+        ("consume -d $D ./|", None),
+        ("consume -d |", None),
+        ("consume -d $D --gr|", None),
+        ("consume -d $D -o |", None),
+        ("cons|", None),
+        ("consume -d missing |", Some("")),
+    ] {
+        assert_eq!(names(&desk, line).as_deref(), expected, "{line}");
+    }
+    assert_eq!(std::fs::read_dir(desk.path("")).unwrap().count(), 0);
+}
+
+#[test]
+fn a_cluster_that_does_not_answer_has_no_names() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    for address in [silent.local_addr().unwrap().to_string(), "unix:none".to_owned(), "@unknown".to_owned()] {
+        assert_eq!(names(&Desk::new(), &format!("consume -b {address} |")).unwrap(), "");
+    }
+}
+
+#[test]
+fn bash_gets_odd_group_names_quoted() {
+    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
+    broker.ask(&["topics", "create", "t"]).well();
+    for group in ["a b", "a$(touch x)", "a\x1b[2J", "--execute"] {
+        desk.klamm(&["groups", "reset", "-b", broker.address(), "--to", "earliest", "--execute", "--", group, "t"]).well();
+    }
+    assert_eq!(names(&desk, "top -b |").unwrap(), "@prod");
+    assert_eq!(names(&desk, "consume t -b @prod --group=a\\ |").unwrap(), "--group=a b");
+    let script = r#"source <("$0" completions bash); COMP_WORDS=("$0" groups lag -b @prod ""); COMP_CWORD=5
+        _klamm "$0" "" @prod; printf '%s\n' "${COMPREPLY[@]}""#;
+    let mut bash = Command::new("bash");
+    bash.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path(""));
+    assert_eq!(run(bash.env("XDG_CONFIG_HOME", desk.path(""))).well(), "a\\ b\na\\$\\(touch\\ x\\)\n");
+    assert!(!desk.path("x").exists());
+}
+
+#[test]
+fn no_script_offers_a_hidden_option() {
+    for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
+        let script = Desk::new().klamm(&["completions", shell]).well();
+        assert!(script.contains("skip-damaged") && !script.contains("For the scripts"), "{shell}");
+        assert_eq!(script.matches("--rest ").count(), usize::from(["bash", "zsh", "fish"].contains(&shell)), "{shell}");
+    }
+}

@@ -1,0 +1,83 @@
+//! `-b @NAME`.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
+use super::Desk;
+use crate::serving::{Said, Serving, run};
+
+fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> Said {
+    let mut command = desk.command(line);
+    run(command.env("XDG_CONFIG_HOME", desk.path("")).env_remove("KLAMM_SCHEMAS").envs(variables.iter().copied()))
+}
+
+#[test]
+fn a_name_selects_its_cluster_in_every_kind_of_command() {
+    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
+    let lines: [&[&str]; 7] = [
+        &["topics", "create", "t"],
+        &["consume", "t", "-e"],
+        &["check"],
+        &["metrics"],
+        &["top", "-c", "1"],
+        &["verify"],
+        &["bench", "produce", "t", "-n", "10"],
+    ];
+    for line in lines {
+        ask(&desk, &[line, &["-b", "@prod"]].concat(), &[]).well();
+    }
+    assert_eq!(ask(&desk, &["topics", "list"], &[("KLAMM_BOOTSTRAP", "@prod")]).well(), "t\n");
+    desk.save("home/.config/klamm/own.properties", format!("bootstrap.servers={}\n", broker.address()));
+    let home = desk.path("home");
+    let variables = [("XDG_CONFIG_HOME", ""), ("HOME", home.to_str().unwrap())];
+    assert_eq!(ask(&desk, &["topics", "list", "-b", "@own"], &variables).well(), "t\n");
+}
+
+#[test]
+fn errors_list_the_known_names_or_name_the_file() {
+    let desk = Desk::new();
+    let error = |name: &str| ask(&desk, &["topics", "list", "-b", name], &[]).failed(2);
+    assert!(error("@prod").contains("no clusters are defined"));
+    desk.save("klamm/empty.properties", "");
+    desk.save("klamm/typo.properties", "bootstrap.servers=unix:none\nsecurity.protocoll=SSL\n");
+    for name in ["@prod", "@", "@../klamm/typo"] {
+        assert!(error(name).contains("the known clusters are @empty, @typo"), "{name}");
+    }
+    assert!(error("@empty").contains("empty.properties: the cluster has no address"));
+    assert!(error("@typo").contains("typo.properties: "));
+}
+
+#[test]
+fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
+    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let properties = format!("bootstrap.servers={}\nsecurity.protocol=SASL_PLAINTEXT\n", broker.address());
+    desk.save("klamm/prod.properties", properties);
+    desk.save("plain", "security.protocol=PLAINTEXT\n");
+    let list = |flags: &[&str]| {
+        ask(&desk, &[&["topics", "list", "-b", "@prod"], flags].concat(), &[("KLAMM_CLIENT_CONFIG", "plain")]).code
+    };
+    assert_ne!(list(&[]), Some(0));
+    assert_eq!(list(&["-F", "plain"]), Some(0));
+    assert_eq!(list(&["-X", "security.protocol=PLAINTEXT"]), Some(0));
+}
+
+#[test]
+fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
+    let (listener, desk) = (TcpListener::bind("127.0.0.1:0").unwrap(), Desk::new());
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let registry = std::thread::spawn(move || {
+        let answer = |_| {
+            let (mut stream, _) = listener.accept().unwrap();
+            let head: String = BufReader::new(&stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+            stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n[]").unwrap();
+            head.contains("Basic YW5uOnNlY3JldA==")
+        };
+        [0, 1].map(answer)
+    });
+    let properties = format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
+    desk.save("klamm/prod.properties", properties);
+    ask(&desk, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).well();
+    ask(&desk, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).well();
+    assert_eq!(registry.join().unwrap(), [true, false]);
+}
