@@ -4,12 +4,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Subcommand;
-use klamm_cli_base::args::ClientProperties;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::schemas::{Registry, RegistryArgs, percent_encode};
+use klamm_cli_base::schemas::{Registry, RegistryConnection, percent_encode};
 use klamm_cli_base::text_file;
-use klamm_client::ClientConfig;
 use klamm_schemas::Kind;
 use serde_json::{Value, json};
 
@@ -36,15 +34,6 @@ enum Action {
     Delete(DeleteArgs),
 }
 
-#[derive(Debug, clap::Args)]
-struct Common {
-    #[command(flatten)]
-    registry: RegistryArgs,
-
-    #[command(flatten)]
-    properties: ClientProperties,
-}
-
 /// List subjects with their versions, and the id and type of the latest schema.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -66,7 +55,7 @@ struct ListArgs {
     json: bool,
 
     #[command(flatten)]
-    common: Common,
+    common: RegistryConnection,
 }
 
 /// Print a schema by subject and version, or by id.
@@ -94,7 +83,7 @@ struct GetArgs {
     json: bool,
 
     #[command(flatten)]
-    common: Common,
+    common: RegistryConnection,
 }
 
 /// Register a schema, or check its compatibility; exit 4 if the check fails.
@@ -131,7 +120,7 @@ struct RegisterArgs {
     json: bool,
 
     #[command(flatten)]
-    common: Common,
+    common: RegistryConnection,
 }
 
 /// Soft-delete a subject or one of its versions. Records remain readable until it is deleted again with --permanent.
@@ -153,7 +142,7 @@ struct DeleteArgs {
     permanent: bool,
 
     #[command(flatten)]
-    common: Common,
+    common: RegistryConnection,
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -163,9 +152,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         Action::Register(args) | Action::Check(args) => &args.common,
         Action::Delete(args) => &args.common,
     };
-    let config =
-        common.properties.client_config(ClientConfig::default().client.bootstrap_timeout, false, output)?;
-    let registry = common.registry.registry(&config)?;
+    let registry = common.registry(output)?;
     block_on(0, async {
         match &args.action {
             Action::List(args) => list(args, &registry, output).await,

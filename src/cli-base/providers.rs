@@ -33,7 +33,10 @@ struct AllowedPaths(Option<Vec<PathBuf>>);
 /// settings. Returns warnings.
 ///
 /// Kafka leaves a reference that it cannot resolve as it is, which would make it a guessable password. Here it is an error.
-pub fn resolve(mut lists: [&mut Pairs; 2], java: &JavaOptions) -> Result<Vec<String>, String> {
+pub fn resolve<const N: usize>(
+    mut lists: [&mut Pairs; N],
+    java: &JavaOptions,
+) -> Result<Vec<String>, String> {
     let effective: BTreeMap<String, String> = lists.iter().flat_map(|list| list.iter().cloned()).collect();
     let mut settings = effective.clone();
     settings.retain(|key, _| key.starts_with(PREFIX));

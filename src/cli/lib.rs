@@ -44,7 +44,7 @@ use klamm_observe::printable;
     arg_required_else_help = true,
     disable_help_subcommand = true,
     after_help = "\
-Commands use the cluster at -b HOST:PORT[,…] (or KLAMM_BOOTSTRAP) or, if their help lists it, the log directory \
+Commands use the cluster at -b HOST:PORT[,…] or -b @NAME (or KLAMM_BOOTSTRAP) or, if their help lists it, the log directory \
 -d DIR (or KLAMM_DIR). With neither, they connect to localhost:9092.
 Exit codes: 0 success, 1 full or partial failure, 2 usage error, 3 corruption or mismatch found, 4 the checked condition \
 is not met, 130 interrupted.
@@ -98,7 +98,7 @@ impl Command {
         match self {
             Self::Serve(args) => serve::run(args, output),
             Self::Produce(args) => produce::run(&args, output),
-            Self::Consume(args) => consume::run(&args, output),
+            Self::Consume(args) => consume::run(*args, output),
             Self::Tail(args) => tail::run(&args, output),
             Self::Get(args) => get::run(&args, output),
             Self::Pipe(args) => pipe::run(&args, output),

@@ -32,6 +32,10 @@ pub struct RegistryArgs {
     /// Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE
     #[arg(long = "schemas-user", value_name = "NAME=SOURCE", help_heading = crate::args::CONNECTION_HEADING)]
     user: Option<String>,
+
+    /// `USER:PASSWORD`, from the file of a named cluster.
+    #[arg(skip)]
+    login: Option<String>,
 }
 
 /// An error response from the registry.
@@ -56,16 +60,30 @@ impl RegistryArgs {
         self.url.clone().or_else(|| std::env::var("KLAMM_SCHEMAS").ok().filter(|url| !url.is_empty()))
     }
 
-    /// Replaces `auto` with the URL that the brokers advertise.
+    /// Whether the flag, a named cluster or the environment specifies a registry.
+    pub fn is_specified(&self, connection: &Connection) -> bool {
+        self.with_cluster(connection).is_ok_and(|args| args.named().is_some())
+    }
+
+    /// The registry of a named cluster comes after the flag and before the environment. Its login is sent to no other.
+    fn with_cluster(&self, connection: &Connection) -> anyhow::Result<Self> {
+        let cluster =
+            connection.named_cluster()?.filter(|it| self.url.is_none() && it.registry_url.is_some());
+        let Some(cluster) = cluster else { return Ok(self.clone()) };
+        Ok(Self { url: cluster.registry_url, login: cluster.registry_login, ..self.clone() })
+    }
+
+    /// Applies a named cluster, and replaces `auto` with the URL that the brokers advertise.
     pub async fn resolved(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
-        if self.named().as_deref() != Some("auto") {
-            return Ok(self.clone());
+        let args = self.with_cluster(connection)?;
+        if args.named().as_deref() != Some("auto") {
+            return Ok(args);
         }
         let url = advertised_url(&connection.cluster(output).await?).await?.ok_or_else(|| {
             usage(format!("'--schemas auto': no broker advertises a schema registry ({REGISTRY_URL}); specify one with '--schemas \
                  URL'"))
         })?;
-        Ok(Self { url: Some(url), ..self.clone() })
+        Ok(Self { url: Some(url), ..args })
     }
 
     /// Like [`Self::resolved`], but also uses the advertised URL if none is specified. For commands that need record
@@ -75,7 +93,7 @@ impl RegistryArgs {
         connection: &Connection,
         output: &mut Output,
     ) -> anyhow::Result<Self> {
-        if self.named().is_some() || matches!(connection.target()?, Target::Dir(_)) {
+        if self.is_specified(connection) || matches!(connection.target()?, Target::Dir(_)) {
             return self.resolved(connection, output).await;
         }
         // A user who may not describe the broker configuration gets the default.
@@ -93,6 +111,8 @@ impl RegistryArgs {
             None
         };
         let authorization = self.user.as_deref().map(basic_authorization).transpose()?;
+        let of_cluster = self.login.as_ref().map(|login| format!("Basic {}", STANDARD.encode(login)));
+        let authorization = authorization.or(of_cluster);
         Ok(Registry { url, tls, authorization, clock: Arc::clone(&config.client.clock) })
     }
 }

@@ -91,7 +91,7 @@ struct CommonArgs {
     #[arg(long)]
     json: bool,
 
-    /// Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
+    /// Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     bootstrap: Option<String>,
 

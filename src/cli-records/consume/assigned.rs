@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{Assignment, ClientConfig, ConsumerEvent, Fetched};
@@ -23,6 +24,7 @@ const METADATA_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) fn run(
     args: &Args,
+    files: Option<Directory>,
     config: ClientConfig,
     printer: &mut Printer,
     output: &mut Output,
@@ -35,7 +37,7 @@ pub(super) fn run(
     if printer.is_done() {
         return Ok(Exit::Done);
     }
-    Reader::run(&args.connection, config, output, |reader| {
+    Reader::run(&args.connection, files, config, output, |reader| {
         reader.idle = args.idle;
         reader.consume(&read_options, printer)
     })

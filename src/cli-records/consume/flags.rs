@@ -11,6 +11,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_client::ClientConfig;
 
+use super::decoding;
 use super::filter::Filter;
 use super::print::{Printer, RecordFormat, Selection};
 
@@ -119,10 +120,12 @@ pub(super) fn decoder(
     config: &ClientConfig,
     asking: &Runtime,
     output: &mut Output,
-) -> anyhow::Result<Option<Decoder>> {
+) -> anyhow::Result<Option<decoding::Decoder>> {
     let found = asking.block_on(registry.resolved_or_advertised(connection, output))?;
     let registry = found.named().map(|_| found.registry(config)).transpose()?;
-    Ok(registry.map(|registry| {
-        Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())
-    }))
+    Ok(registry
+        .map(|registry| {
+            Decoder::new(registry, asking.handle().clone(), format.decoding, filters.has_conditions())
+        })
+        .map(decoding::Decoder::of_schemas))
 }

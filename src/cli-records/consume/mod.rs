@@ -6,7 +6,9 @@
 
 mod assigned;
 pub(crate) mod backward;
+mod decoding;
 mod directory;
+mod files;
 mod filter;
 pub(crate) mod flags;
 mod group;
@@ -48,7 +50,9 @@ use crate::audit::{AuditArgs, Auditor, Side};
 
 /// Consume records from topics and print them.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(
+    override_usage = "klamm consume [OPTIONS] <TOPICS>...",
+    after_help = "\
 Formats (-f): %s or %v value, %k key, %h headers (%h{…} formats each one with %k and %v), %t topic, %p partition,
 %o offset, %T timestamp, %S %K %H value length, key length and header count, %e %x %y leader epoch, producer id and
 producer epoch, %i record number. JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
@@ -79,10 +83,15 @@ Examples:
   klamm consume orders -g billing --audit audit | ./bill
   klamm consume picture -c 1 -D '' > picture.png
   klamm consume orders -e -d /var/lib/kafka
-  klamm consume orders -g nightly -e -d DIR      # resumes where the last run stopped")]
+  klamm consume orders -d /mnt/backup --skip-damaged --json > rescued.jsonl
+  klamm consume /mnt/backup/orders-0/00000000000000000000.log
+  klamm consume __consumer_offsets --decode -e -K ' '
+  klamm consume orders -g nightly -e -d DIR      # resumes where the last run stopped"
+)]
 pub struct Args {
-    /// The topics to read; with -g, also patterns such as ^orders-.*
-    #[arg(required = true)]
+    /// The topics to read; with -g, also patterns such as ^orders-.*. Instead of topics: partition directories, segment
+    /// files, or - for a segment on standard input, which are read to their end
+    #[arg(required_unless_present = "dir")]
     topics: Vec<String>,
 
     /// Join this consumer group: start at its committed offsets, and commit the offsets of printed records
@@ -135,6 +144,16 @@ pub struct Args {
     #[arg(long)]
     control_records: bool,
 
+    /// Print every intact batch up to the current end, list the offsets that are lost, and exit with 3 if there are any.
+    /// With -b, only the corrupt batches that the broker sends or reports are detected
+    #[arg(long, conflicts_with = "group")]
+    skip_damaged: bool,
+
+    /// Print the keys and values of internal topics as JSON: __consumer_offsets, __transaction_state, __share_group_state,
+    /// __remote_log_metadata and, with -d, __cluster_metadata
+    #[arg(long)]
+    decode: bool,
+
     #[command(flatten)]
     registry: RegistryArgs,
 
@@ -145,15 +164,18 @@ pub struct Args {
     connection: Connection,
 }
 
-pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let files = files::open(&mut args)?;
+    let args = &args;
     let mut config = args.connection.client_config(output)?;
+    config.consumer.skips_corrupt = args.skip_damaged;
     if args.uncommitted {
         config.consumer.isolation = IsolationLevel::ReadUncommitted;
     }
     let mut printer = printer(args, output.is_terminal())?;
     // The printing thread fetches schemas between records, on this runtime.
     let asking = Runtime::new(1)?;
-    if args.registry.named().is_some() || args.filters.has_conditions() {
+    if args.registry.is_specified(&args.connection) || args.filters.has_conditions() {
         printer.decoder = flags::decoder(
             (&args.format, &args.filters),
             &args.registry,
@@ -163,13 +185,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output,
         )?;
     }
+    if args.decode {
+        printer.decoder =
+            Some(decoding::Decoder::with_internal_topics(printer.decoder.take(), &args.topics)?);
+    }
     let group_id = args.group.clone().or_else(|| config.group.id.clone());
+    let group_id = group_id.filter(|_| files.is_none() && !args.skip_damaged);
     let group = group_id.as_deref();
     let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
     printer.tally = auditor.as_ref().map(Auditor::tally);
     let outcome = match group {
         Some(group) => group::run(args, group, config, &mut printer, output),
-        None => assigned::run(args, config, &mut printer, output),
+        None => assigned::run(args, files, config, &mut printer, output),
     };
     printer.selection.conditions.report(output);
     // Write the audit counts even if consuming failed.

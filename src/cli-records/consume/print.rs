@@ -9,13 +9,14 @@ use klamm_cli_base::format::output::{FormatError, OutputFormat};
 use klamm_cli_base::format::terminal::{escape_from, escape_json};
 use klamm_cli_base::format::{BatchInfo, LogOffsets, RecordView, json};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::schemas::{Decoded, Decoder};
+use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, BatchHeader, RecordRef};
 use klamm_types::{Clock as _, SystemClock};
 use parking_lot::Mutex;
 
+use super::decoding::Decoder;
 use super::filter::Filter;
 use crate::audit::Tally;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
@@ -41,9 +42,10 @@ pub(crate) enum Next {
 pub(crate) type Cursors = BTreeMap<TopicPartition, Option<Assignment>>;
 
 impl Reader<'_> {
-    /// Runs `work` on the cluster or directory, and returns the exit code for what happened while it read.
+    /// Runs `work` on `files`, or else on the cluster or directory. Returns the exit code for what happened while it read.
     pub(crate) fn run(
         connection: &Connection,
+        files: Option<Directory>,
         mut config: ClientConfig,
         output: &mut Output,
         work: impl FnOnce(&mut Reader<'_>) -> anyhow::Result<()>,
@@ -58,7 +60,10 @@ impl Reader<'_> {
         let notices = Notices::new(&config.client, None);
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
-            Target::Dir(dir) => Source::directory(&dir, config.consumer.isolation, Arc::clone(&clock))?,
+            Target::Dir(dir) => {
+                let directory = files.map_or_else(|| Directory::open(&dir), Ok)?;
+                Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
+            }
         };
         let mut reader = Reader {
             runtime: &runtime,

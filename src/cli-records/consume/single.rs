@@ -50,7 +50,8 @@ impl Printing<'_> {
         }
         let mut printer = flags::printer(self.format, self.filters, self.count, output.is_terminal())?;
         let asking = Runtime::new(1)?;
-        if self.is_for_people || self.registry.named().is_some() || self.filters.has_conditions() {
+        if self.is_for_people || self.registry.is_specified(self.connection) || self.filters.has_conditions()
+        {
             printer.decoder = flags::decoder(
                 (self.format, self.filters),
                 self.registry,
@@ -61,7 +62,7 @@ impl Printing<'_> {
             )?;
         }
         let mut single = RecordPrinter { is_lenient: self.is_for_people, ..RecordPrinter::new(&mut printer) };
-        let outcome = Reader::run(self.connection, config, output, |reader| work(reader, &mut single));
+        let outcome = Reader::run(self.connection, None, config, output, |reader| work(reader, &mut single));
         printer.selection.conditions.report(output);
         outcome.map(
             |exit| if exit == Exit::Done { Exit::failed_if(printer.selection.has_skipped) } else { exit },

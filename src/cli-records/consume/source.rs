@@ -1,7 +1,6 @@
 //! One interface for reading records from a cluster or from a log directory.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
@@ -69,7 +68,7 @@ pub(crate) async fn read_to_end(
             cluster.topic(topic.as_str(), false).await?;
             Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
         }
-        Target::Dir(dir) => Source::directory(&dir, isolation, SystemClock::new())?,
+        Target::Dir(dir) => Source::directory(Directory::open(&dir)?, isolation, SystemClock::new()),
     };
     let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
     let spans = source.spans(partitions, &Range::default()).await?;
@@ -83,14 +82,9 @@ impl Source {
         Ok(Self::Cluster { cluster, options: config.consumer })
     }
 
-    pub(crate) fn directory(
-        dir: &Path,
-        isolation: IsolationLevel,
-        clock: Arc<dyn Clock>,
-    ) -> anyhow::Result<Self> {
-        let directory = Arc::new(Directory::open(dir)?);
+    pub(crate) fn directory(directory: Directory, isolation: IsolationLevel, clock: Arc<dyn Clock>) -> Self {
         let is_committed_only = isolation == IsolationLevel::ReadCommitted;
-        Ok(Self::Directory { directory, is_committed_only, clock })
+        Self::Directory { directory: Arc::new(directory), is_committed_only, clock }
     }
 
     /// The partitions of `topics` in the inclusive `ranges`, or all if there are no ranges.

@@ -13,12 +13,15 @@ use klamm_cli_base::named_clusters;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
+use klamm_types::{Clock as _, SystemClock};
 
 use super::line::{CURSOR, Line};
 use super::tree;
 
 /// How long the user waits for a cluster or a directory.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// A connection that fails after a longer time was slow rather than refused.
+const REFUSAL_TIME: Duration = Duration::from_millis(200);
 /// The ids and flags of the arguments that select what is asked.
 const CONNECTION_FLAGS: [(&str, &str); 4] =
     [("bootstrap", "-b"), ("dir", "-d"), ("command_config", "-F"), ("x", "-X")];
@@ -135,10 +138,18 @@ fn look_up(kind: Kind, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
             _ => directory.topics()?.into_iter().map(|it| it.topic).collect(),
         });
     }
+    let clock = SystemClock::new();
     Runtime::new(0)?.block_on(async {
-        // A refused connection is not retried.
+        let limit = |options: &mut ClientOptions| options.bootstrap_timeout = TIMEOUT;
+        // The first attempt is brief, so that the user does not wait while a refused connection is retried.
         let once = |options: &mut ClientOptions| options.bootstrap_timeout = Duration::ZERO;
-        let cluster = connection.cluster_with(&mut Output::discard(), once).await?;
+        let (start, output) = (clock.elapsed(), &mut Output::discard());
+        let cluster = match connection.cluster_with(output, once).await {
+            Err(_) if clock.elapsed() - start > REFUSAL_TIME => {
+                connection.cluster_with(output, limit).await?
+            }
+            connected => connected?,
+        };
         Ok(match kind {
             Kind::Group => requests::list(&cluster).await.0.into_iter().map(|it| it.group).collect(),
             _ => cluster.metadata(Topics::All).await?.topics.keys().cloned().collect(),

@@ -9,7 +9,8 @@ use crate::serving::{Serving, run};
 /// The names at the `|` in `line`; `None` if the shell completes something else there.
 fn names(desk: &Desk, line: &str) -> Option<String> {
     let (typed, rest) = line.split_once('|').unwrap();
-    let mut command = desk.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
+    let mut command =
+        desk.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
     let said = run(command.env("XDG_CONFIG_HOME", desk.path("")).env("D", of_kafka("clean")));
     assert_eq!(said.err, "", "{line}");
     (said.code != Some(4)).then(|| said.well().lines().collect::<Vec<_>>().join(" "))
@@ -56,7 +57,19 @@ fn bash_gets_odd_group_names_quoted() {
     desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     broker.ask(&["topics", "create", "t"]).well();
     for group in ["a b", "a$(touch x)", "a\x1b[2J", "--execute"] {
-        desk.klamm(&["groups", "reset", "-b", broker.address(), "--to", "earliest", "--execute", "--", group, "t"]).well();
+        desk.klamm(&[
+            "groups",
+            "reset",
+            "-b",
+            broker.address(),
+            "--to",
+            "earliest",
+            "--execute",
+            "--",
+            group,
+            "t",
+        ])
+        .well();
     }
     assert_eq!(names(&desk, "top -b |").unwrap(), "@prod");
     assert_eq!(names(&desk, "consume t -b @prod --group=a\\ |").unwrap(), "--group=a b");
@@ -73,6 +86,10 @@ fn no_script_offers_a_hidden_option() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
         let script = Desk::new().klamm(&["completions", shell]).well();
         assert!(script.contains("skip-damaged") && !script.contains("For the scripts"), "{shell}");
-        assert_eq!(script.matches("--rest ").count(), usize::from(["bash", "zsh", "fish"].contains(&shell)), "{shell}");
+        assert_eq!(
+            script.matches("--rest ").count(),
+            usize::from(["bash", "zsh", "fish"].contains(&shell)),
+            "{shell}"
+        );
     }
 }

@@ -15,7 +15,8 @@ fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {
         ("__cluster_metadata", "--cluster-metadata-decoder"),
     ] {
         let dir = of_kafka("release-4.4");
-        let line = ["consume", topic, "-d", &dir, "-e", "--decode", "--json", "--uncommitted", "--control-records"];
+        let line =
+            ["consume", topic, "-d", &dir, "-e", "--decode", "--json", "--uncommitted", "--control-records"];
         let consumed = desk.klamm(&line).json();
         let mut dumped = desk.klamm(&["dump-segment", "-d", &dir, topic, flag, "--json"]).json();
         dumped.retain(|record| record["file"].as_str().unwrap().ends_with(".log"));

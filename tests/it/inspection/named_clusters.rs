@@ -8,7 +8,10 @@ use crate::serving::{Said, Serving, run};
 
 fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> Said {
     let mut command = desk.command(line);
-    run(command.env("XDG_CONFIG_HOME", desk.path("")).env_remove("KLAMM_SCHEMAS").envs(variables.iter().copied()))
+    run(command
+        .env("XDG_CONFIG_HOME", desk.path(""))
+        .env_remove("KLAMM_SCHEMAS")
+        .envs(variables.iter().copied()))
 }
 
 #[test]
@@ -55,7 +58,8 @@ fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
     desk.save("klamm/prod.properties", properties);
     desk.save("plain", "security.protocol=PLAINTEXT\n");
     let list = |flags: &[&str]| {
-        ask(&desk, &[&["topics", "list", "-b", "@prod"], flags].concat(), &[("KLAMM_CLIENT_CONFIG", "plain")]).code
+        ask(&desk, &[&["topics", "list", "-b", "@prod"], flags].concat(), &[("KLAMM_CLIENT_CONFIG", "plain")])
+            .code
     };
     assert_ne!(list(&[]), Some(0));
     assert_eq!(list(&["-F", "plain"]), Some(0));
@@ -69,13 +73,18 @@ fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
     let registry = std::thread::spawn(move || {
         let answer = |_| {
             let (mut stream, _) = listener.accept().unwrap();
-            let head: String = BufReader::new(&stream).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
+            let head: String = BufReader::new(&stream)
+                .lines()
+                .map(Result::unwrap)
+                .take_while(|line| !line.is_empty())
+                .collect();
             stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n[]").unwrap();
             head.contains("Basic YW5uOnNlY3JldA==")
         };
         [0, 1].map(answer)
     });
-    let properties = format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
+    let properties =
+        format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
     desk.save("klamm/prod.properties", properties);
     ask(&desk, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).well();
     ask(&desk, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).well();

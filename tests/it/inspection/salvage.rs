@@ -73,7 +73,8 @@ fn damage_to_indexes_checkpoints_and_metadata_hides_no_record() {
     expected.sort_unstable();
     let index = "segments-0/00000000000000000000.index";
     let metadata = fs::read_dir(of_kafka("clean/__cluster_metadata-0")).unwrap();
-    let metadata = metadata.map(|entry| format!("__cluster_metadata-0/{}", entry.unwrap().file_name().display()));
+    let metadata =
+        metadata.map(|entry| format!("__cluster_metadata-0/{}", entry.unwrap().file_name().display()));
     let others = [index, "meta.properties", "replication-offset-checkpoint", "log-start-offset-checkpoint"];
     for files in others.map(|name| vec![name.to_owned()]).into_iter().chain([metadata.collect()]) {
         let desk = Desk::new();
@@ -98,7 +99,9 @@ fn only_records_that_are_known_to_be_committed_are_printed() {
         batch(5, Some(2), &["open"]),
         batch(6, None, &["c"]),
     ];
-    for (damaged, at, printed) in [(1, 70, "a\nb\nc\n"), (1, 7, "a\nb\nc\n"), (3, 67, "a\nc\n"), (4, 70, "c\n")] {
+    for (damaged, at, printed) in
+        [(1, 70, "a\nb\nc\n"), (1, 7, "a\nb\nc\n"), (3, 67, "a\nc\n"), (4, 70, "c\n")]
+    {
         let mut log = log.clone();
         log[damaged][at] ^= 0x41;
         let said = salvage(&[log.concat()]);
@@ -147,7 +150,8 @@ fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
 fn kafkas_sound_partitions_read_the_same_by_themselves() {
     let desk = Desk::new();
     for topic in ["compacted", "transactions", "trimmed", "segments", "codec-zstd"] {
-        let whole = desk.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).well();
+        let whole =
+            desk.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).well();
         let folder = of_kafka(&format!("clean/{topic}-0"));
         assert_eq!(desk.klamm(&["consume", &folder, "--json", "--skip-damaged"]).well(), whole, "{topic}");
         copy(folder.as_ref(), &desk.path(&format!("{topic}-0")));

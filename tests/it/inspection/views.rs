@@ -6,7 +6,8 @@ use super::{Desk, batch, marker, of_kafka};
 
 /// A corrupt batch at position 69, and 100 zeros at position 207.
 fn damaged() -> Desk {
-    let mut log = [batch(0, None, &["a"]), batch(1, None, &["b"]), batch(2, None, &["c"]), vec![0; 100]].concat();
+    let mut log =
+        [batch(0, None, &["a"]), batch(1, None, &["b"]), batch(2, None, &["c"]), vec![0; 100]].concat();
     log[69 + 67] = b'X';
     log.extend([batch(5, Some(7), &["d"]), marker(6, 7, false), batch(7, None, &["e"])].concat());
     let desk = Desk::new();
@@ -24,7 +25,10 @@ fn the_table_has_a_row_for_each_batch_and_each_damaged_range() {
     let said = damaged().klamm(&["dump-segment", "log", "--batches"]);
     let rows = said.out.lines().skip(2).map(|line| line.split_whitespace().collect::<Vec<_>>());
     let rows: Vec<String> = rows.map(|cells| format!("{} {} {}", cells[0], cells[1], cells[8])).collect();
-    assert_eq!(rows, ["0 0 data", "69 1 CORRUPT", "138 2 data", "207 - INVALID", "307 5 txn", "376 6 abort", "454 7 data"]);
+    assert_eq!(
+        rows,
+        ["0 0 data", "69 1 CORRUPT", "138 2 data", "207 - INVALID", "307 5 txn", "376 6 abort", "454 7 data"]
+    );
     assert_eq!(said.code, Some(3));
 }
 
@@ -47,7 +51,10 @@ fn a_format_prints_what_consume_prints() {
     for topic in ["codec-lz4", "transactions", "append-time"] {
         for format in ["%t %p %o %T %e %x %k{hex} %s{hex} %H %i\\n", "json"] {
             let consumed = desk.klamm(&["consume", topic, "-p", "0", "-e", "-d", &dir, "-f", format]).well();
-            assert_eq!(desk.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).well(), consumed);
+            assert_eq!(
+                desk.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).well(),
+                consumed
+            );
         }
     }
     let said = damaged().klamm(&["dump-segment", "log", "-f", "%s"]);
@@ -57,7 +64,8 @@ fn a_format_prints_what_consume_prints() {
 #[test]
 fn each_damaged_range_is_followed_by_the_next_intact_batch() {
     let desk = damaged();
-    let second = "log: position 207: 100 damaged bytes, offsets 3 to 4\n  next intact batch: position 307, offset 5\n";
+    let second =
+        "log: position 207: 100 damaged bytes, offsets 3 to 4\n  next intact batch: position 307, offset 5\n";
     let first = "log: position 69: 69 damaged bytes, offset 1\n  next intact batch: position 138, offset 2\n";
     assert_eq!(desk.klamm(&["dump-segment", "log", "--next-intact"]).out, [first, second].concat());
     assert_eq!(desk.klamm(&["dump-segment", "log", "--next-intact", "--position", "140"]).out, second);
@@ -73,7 +81,11 @@ fn the_hex_view_names_every_byte_of_a_batch_once() {
         let shown: String = stored.map(|field| field["hex"].as_str().unwrap()).collect();
         let bytes = std::fs::read(&file).unwrap();
         let size = 12 + u32::from_be_bytes(bytes[8..12].try_into().unwrap()) as usize;
-        assert_eq!(shown, bytes[..size].iter().map(|byte| format!("{byte:02x}")).collect::<String>(), "{name}");
+        assert_eq!(
+            shown,
+            bytes[..size].iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+            "{name}"
+        );
         assert!(fields.iter().any(|field| field["field"] == "value"), "{name}");
         assert!(fields.iter().all(|field| field["damage"][0].is_null()), "{name}");
     }

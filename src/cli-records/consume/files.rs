@@ -1,0 +1,100 @@
+//! Input other than a topic of a sound cluster or log directory: partition directories, segment files, and
+//! `--skip-damaged`.
+
+use std::path::{Path, PathBuf};
+
+use klamm_cli_base::args::Target;
+use klamm_cli_base::directory::{Directory, is_log_path};
+use klamm_cli_base::exit::usage;
+use klamm_storage::METADATA_TOPIC;
+use klamm_types::TopicName;
+
+use super::source::is_among;
+use super::{Args, read_options};
+
+/// Opens the files that are read as they are now, if there are any, and rewrites `args` to name their topics.
+pub(super) fn open(args: &mut Args) -> anyhow::Result<Option<Directory>> {
+    args.exit |= args.skip_damaged;
+    let dir = match args.connection.target() {
+        Ok(Target::Dir(dir)) => Some(dir),
+        _ => None,
+    };
+    let (paths, topic) = match &dir {
+        Some(dir) if dir.is_file() || is_log_path(dir) => (vec![dir.clone()], only_topic(&args.topics)?),
+        _ => (paths(args, dir.as_deref())?, None),
+    };
+    let Some(first) = paths.first() else { return open_topics(args, dir.as_deref()) };
+    if args.group.is_some() || args.connection.bootstrap.is_some() {
+        let first = first.display();
+        return Err(usage(format!(
+            "{first} is read directly, so '-g' and '-b' cannot be used: omit them, or name a topic"
+        )));
+    }
+    let (directory, topics) = Directory::of_paths(&paths, topic.as_ref(), args.skip_damaged)?;
+    if let Some((asked, found)) = topic.zip(topics.first()).filter(|(asked, found)| asked != *found) {
+        anyhow::bail!("{} belongs to topic {found}, not to {asked}", first.display());
+    }
+    args.topics = topics.iter().map(ToString::to_string).collect();
+    (args.connection.dir, args.exit) = (Some(directory.path().to_owned()), true);
+    Ok(Some(directory))
+}
+
+fn open_topics(args: &Args, dir: Option<&Path>) -> anyhow::Result<Option<Directory>> {
+    match dir {
+        Some(dir) if args.topics.is_empty() => {
+            Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.display())))
+        }
+        Some(dir) if args.skip_damaged => {
+            let options = read_options(args, 0)?;
+            Directory::for_salvage(dir, &options.topics, |number| is_among(&options.partitions, number))
+                .map(Some)
+        }
+        None if args.topics.iter().any(|topic| topic == METADATA_TOPIC) => {
+            anyhow::bail!(
+                "brokers do not serve {METADATA_TOPIC}: read it from a node's first log directory with '-d DIR'"
+            )
+        }
+        _ => Ok(None),
+    }
+}
+
+fn only_topic(names: &[String]) -> anyhow::Result<Option<TopicName>> {
+    match names {
+        [] => Ok(None),
+        [name] => TopicName::new(name).map(Some).map_err(|error| usage(error.to_string())),
+        _ => Err(usage("'-d' names a single partition, so only one topic can be given")),
+    }
+}
+
+/// The arguments as paths; none if they are topics.
+fn paths(args: &Args, dir: Option<&Path>) -> anyhow::Result<Vec<PathBuf>> {
+    let found: Vec<Option<PathBuf>> = args.topics.iter().map(|name| path(name, args, dir)).collect();
+    let Some(first) = found.iter().flatten().next() else { return Ok(Vec::new()) };
+    let first = first.display().to_string();
+    let path = |(found, name): (Option<PathBuf>, &String)| {
+        found.or_else(|| Path::new(name).exists().then(|| name.into())).ok_or_else(|| {
+            usage(format!("{first} is a path, but there is no file {name}: name either topics or paths"))
+        })
+    };
+    found.into_iter().zip(&args.topics).map(path).collect()
+}
+
+/// A valid topic name stays a topic with `-b` or `-g`, and if the directory `dir` has that topic.
+fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
+    let inside = dir.map(|dir| dir.join(name));
+    let candidates = || inside.clone().into_iter().chain([PathBuf::from(name)]);
+    if TopicName::new(name).is_err() {
+        let is_missing_path =
+            name.contains('/') && !name.starts_with('^') && args.connection.bootstrap.is_none();
+        return candidates()
+            .find(|path| !name.is_empty() && path.exists())
+            .or(is_missing_path.then(|| name.into()));
+    }
+    if args.connection.bootstrap.is_some() || args.group.is_some() {
+        return None;
+    }
+    let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(path))?;
+    let is_topic =
+        dir.is_some_and(|dir| Directory::open(dir).is_ok_and(|it| it.partitions_of(name).is_some()));
+    (!is_topic).then_some(path)
+}
