@@ -84,11 +84,7 @@ fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
     let inside = dir.map(|dir| dir.join(name));
     let candidates = || inside.clone().into_iter().chain([PathBuf::from(name)]);
     if TopicName::new(name).is_err() {
-        let is_missing_path =
-            name.contains('/') && !name.starts_with('^') && args.connection.bootstrap.is_none();
-        return candidates()
-            .find(|path| !name.is_empty() && path.exists())
-            .or(is_missing_path.then(|| name.into()));
+        return candidates().find(|path| !name.is_empty() && path.exists());
     }
     if args.connection.bootstrap.is_some() || args.group.is_some() {
         return None;

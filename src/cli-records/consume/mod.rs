@@ -228,6 +228,7 @@ fn read_options(args: &Args, now_ms: i64) -> anyhow::Result<ReadOptions> {
             let hint = match name {
                 name if name.contains(',') => "; separate topics with a space",
                 name if name.contains(['^', '$', '*', '+', '|', '(', '[']) => "; patterns need '-g GROUP'",
+                name if name.contains('/') => "; there is no such file either",
                 _ => "",
             };
             usage(format!("{error}{hint}"))

@@ -1,16 +1,14 @@
 # Finds the names of the topics, groups or clusters at the cursor. Fails if something else is expected there.
 function __fish_klamm_has_names
     set -l line (commandline -cp | string collect)
-    set -l whole (commandline -p | string collect)
     set -l program (commandline -op)[1]
     command -q -- $program; or set program klamm
     # klamm expands the variables on the line itself, so that nothing on it is executed.
     set -l variables
-    for name in (string match -ra -- '(?<=\$)[A-Za-z_]\w*' $whole)
+    for name in (string match -ra -- '(?<=\$)[A-Za-z_]\w*' "$line")
         set -q $name; and set -a variables "$name=$$name"
     end
-    set -l rest (string sub -s (math (string length -- "$line") + 1) -- "$whole" | string collect)
-    set -g __fish_klamm_names (env $variables $program completions fish --line "$line" --rest "$rest" 2>/dev/null </dev/null)
+    set -g __fish_klamm_names (env $variables $program completions fish --line "$line" 2>/dev/null </dev/null)
 end
 
 complete -c klamm -n __fish_klamm_has_names -f -a '$__fish_klamm_names'

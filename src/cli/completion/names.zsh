@@ -3,8 +3,8 @@ _klamm_names() {
     local line="${(j: :)words[1,CURRENT-1]} $QIPREFIX$IPREFIX$PREFIX" rest=" ${(j: :)words[CURRENT+1,-1]}"
     local program=$words[1] names expl
     whence -p -- $program > /dev/null || program=klamm
+    # klamm expands the variables on the line itself, so that nothing on it is executed.
     names=$(
-        # klamm expands the variables on the line itself, so that nothing on it is executed.
         names=$line$rest
         while [[ $names =~ '[$][{]?([A-Za-z_][A-Za-z0-9_]*)(.*)' ]]; do
             names=$match[2]

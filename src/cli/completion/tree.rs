@@ -27,6 +27,7 @@ pub(super) fn visible() -> Command {
 pub(super) fn lenient() -> Command {
     fn copy(command: &Command) -> Command {
         let args = command.get_arguments().map(|arg| match arg.get_action().takes_values() {
+            true if arg.is_positional() => outline(arg).action(arg.get_action().clone()),
             true => {
                 outline(arg).action(ArgAction::Append).allow_hyphen_values(arg.is_allow_hyphen_values_set())
             }
@@ -63,8 +64,19 @@ fn outline(arg: &Arg) -> Arg {
     if let Some(long) = arg.get_long() {
         copy = copy.long(long.to_owned());
     }
+    // clap_complete does not escape a value name, and zsh takes a colon for the end of it.
+    let names = arg.get_value_names().into_iter().flatten().map(|name| name.replace(':', "\\:"));
     match arg.get_num_args().filter(|_| arg.get_action().takes_values()) {
-        Some(count) => copy.num_args(count).value_names(arg.get_value_names().into_iter().flatten().cloned()),
+        Some(count) => copy.num_args(count).value_names(names),
         None => copy,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn both_copies_are_sound() {
+        super::visible().debug_assert();
+        super::lenient().debug_assert();
     }
 }

@@ -37,6 +37,7 @@ pages! {
     command_line: "docs/command-line.md",
     consumer_groups: "docs/consumer-groups.md",
     from_kafka: "docs/from-kafka.md",
+    inspecting: "docs/inspecting.md",
     install: "docs/install.md",
     log_directories: "docs/log-directories.md",
     monitoring: "docs/monitoring.md",

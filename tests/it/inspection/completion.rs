@@ -88,7 +88,7 @@ fn no_script_offers_a_hidden_option() {
         assert!(script.contains("skip-damaged") && !script.contains("For the scripts"), "{shell}");
         assert_eq!(
             script.matches("--rest ").count(),
-            usize::from(["bash", "zsh", "fish"].contains(&shell)),
+            usize::from(["bash", "zsh"].contains(&shell)),
             "{shell}"
         );
     }
