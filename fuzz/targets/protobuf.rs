@@ -5,8 +5,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_fuzz::schemas;
-use klamm_schemas::protobuf::{Document, record};
-use klamm_schemas::{Kind, Parsed};
+use klamm_schemas::exact::Json;
+use klamm_schemas::protobuf::Document;
+use klamm_schemas::protobuf::record::{self, Form};
+use klamm_schemas::{Kind, Parsed, VALUE_DEPTH_MAX};
 use libfuzzer_sys::fuzz_target;
 
 const DESCRIPTOR: u8 = 255;
@@ -67,14 +69,14 @@ fuzz_target!(init: write_seeds(), |data: &[u8]| {
 fn records(schema: &Parsed, bytes: &[u8], is_json: bool) {
     let Parsed::Protobuf(document) = schema else { return };
     if is_json {
-        if let (Some(message), Ok(value)) = (document.message(&[0]), serde_json::from_slice(bytes))
-            && let Ok(written) = record::encode(&message, &value)
+        if let (Some(message), Ok(value)) = (document.message(&[0]), Json::parse(bytes, VALUE_DEPTH_MAX))
+            && let Ok(written) = record::encode(message, &value)
         {
-            let _ = record::decode(message, &written);
+            let _ = record::decode(message, &written, Form::Plain);
         }
     } else if let Some((indexes, data)) = document.split_message(bytes)
         && let Some(message) = document.message(&indexes)
     {
-        let _ = record::decode(message, data);
+        let _ = record::decode(message, data, Form::Numbers);
     }
 }

@@ -33,7 +33,11 @@ impl Parsed {
                 Self::Avro(avro::parse::parse(text, &texts, is_new)?)
             }
             Kind::Json => Self::Json(json::Document::parse(text, &pairs, is_new)?),
-            Kind::Protobuf => Self::Protobuf(Box::new(protobuf::Document::parse(text, &pairs)?)),
+            Kind::Protobuf => {
+                let document = protobuf::Document::parse(text, &pairs)?;
+                is_new.then(|| document.check()).transpose()?;
+                Self::Protobuf(Box::new(document))
+            }
         })
     }
 

@@ -60,6 +60,7 @@ mod ports;
 mod power_cuts;
 mod produce_input;
 mod produces;
+mod protobuf;
 mod quorum;
 mod quorum_nodes;
 mod quotas;

@@ -122,20 +122,7 @@ impl Decoder {
             Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
                 .map_err(|why| anyhow!("the data is not JSON: {why}"))?
                 .to_string(),
-            Parsed::Protobuf(document) => {
-                let (indexes, data) = match indexes {
-                    Some(indexes) => {
-                        (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data)
-                    }
-                    None => document
-                        .split_message(data)
-                        .context("the data has no valid Protobuf message indexes")?,
-                };
-                let message = document.message(&indexes);
-                let message =
-                    message.with_context(|| format!("the Protobuf schema has no message {indexes:?}"))?;
-                protobuf::record::decode(message, data)?.to_string()
-            }
+            Parsed::Protobuf(document) => return self.protobuf(document, indexes, data, side),
         };
         Ok(Part { json: json.into_bytes(), compared: None })
     }
@@ -151,6 +138,33 @@ impl Decoder {
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
         Ok(Part { json: shown.json, compared: compared.map(|decoded| decoded.json) })
+    }
+
+    fn protobuf(
+        &self,
+        document: &protobuf::Document,
+        indexes: Option<&[u8]>,
+        data: &[u8],
+        side: Side,
+    ) -> anyhow::Result<Part> {
+        let (indexes, data) = match indexes {
+            Some(indexes) => (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data),
+            None => document.split_message(data).context("the data has no valid Protobuf message indexes")?,
+        };
+        let legacy = || document.message_counting_map_entries(&indexes);
+        let message =
+            self.options.legacy_encoding.then(legacy).flatten().or_else(|| document.message(&indexes));
+        let message = message.with_context(|| {
+            let remedy =
+                if legacy().is_some() { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
+            format!("the Protobuf schema has no message {indexes:?}{remedy}")
+        })?;
+        let decode = |form| protobuf::record::decode(message, data, form);
+        let shown = decode(protobuf::record::Form::Plain)?;
+        let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
+        let compared = differs.then(|| decode(protobuf::record::Form::Numbers)).transpose()?;
+        let text = |decoded: protobuf::record::Decoded| decoded.value.to_string().into_bytes();
+        Ok(Part { json: text(shown), compared: compared.map(text) })
     }
 
     /// `None` if the id is not registered and `may_be_unknown`.

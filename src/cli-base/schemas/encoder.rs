@@ -79,10 +79,8 @@ impl Encoder {
                 value.to_string().into_bytes()
             }
             Parsed::Protobuf(document) => {
-                let value: Value =
-                    serde_json::from_slice(text).map_err(|error| format!("not JSON: {error}"))?;
                 let message = document.message(&self.message).ok_or("the Protobuf schema has no message")?;
-                protobuf::record::encode(&message, &value).map_err(|error| error.to_string())?
+                protobuf::record::encode(message, &parse()?).map_err(|error| error.to_string())?
             }
         };
         Ok([self.prefix.as_slice(), &data].concat())

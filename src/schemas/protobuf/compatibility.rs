@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use prost_types::field_descriptor_proto::{Label, Type};
-use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorProto};
-
 use super::Document;
+use super::layout::{Layout, Member};
+use super::symbols::{Id, Symbols};
+use super::tree::{Declarations, Label, Type};
 use crate::difference::{Difference, Sides};
 
 /// The maximum number of differences to report.
@@ -17,100 +17,40 @@ const PATH_STEPS_MAX: usize = 200;
 /// Why `reader` cannot read data written with `writer`.
 #[must_use]
 pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Difference> {
-    let files = |document: &Document| -> Vec<FileDescriptorProto> {
-        document.pool().files().map(|file| file.file_descriptor_proto().clone()).collect()
-    };
-    let (original_files, update_files) = (files(writer), files(reader));
     let mut check = Check {
-        original: Types::of(writer, &original_files),
-        update: Types::of(reader, &update_files),
+        original: &writer.symbols,
+        update: &reader.symbols,
         sides,
         path: Vec::new(),
         met: HashSet::new(),
         found: Vec::new(),
         deferred: Vec::new(),
     };
-    let (original, update) = (writer.file.file_descriptor_proto(), reader.file.file_descriptor_proto());
-    if original.package() != update.package() {
+    if writer.file.package != reader.file.package {
         check.add("PACKAGE_CHANGED");
     }
-    let packages = [original.package().to_owned(), update.package().to_owned()];
-    check.messages(&original.message_type, &update.message_type, &packages);
+    check.messages((writer.package, &writer.file.declared), (reader.package, &reader.file.declared));
     while let Some((before, after)) = check.deferred.pop() {
-        check.within(check.original.local(before), |check| check.named(before, after));
+        check.within(check.original.local_name(before), |check| check.message(before, after));
     }
     check.found
 }
 
-/// All types of a file and its imports by their full names.
-struct Types<'a> {
-    messages: HashMap<String, &'a DescriptorProto>,
-    packages: HashMap<String, &'a str>,
-    is_proto3: bool,
-}
-
-impl<'a> Types<'a> {
-    fn of(document: &Document, files: &'a [FileDescriptorProto]) -> Self {
-        let mut types = Self {
-            messages: HashMap::new(),
-            packages: HashMap::new(),
-            is_proto3: document.written.syntax() == "proto3",
-        };
-        for file in files {
-            types.add(&file.message_type, &joined("", file.package()), file.package());
-        }
-        types
-    }
-
-    fn add(&mut self, messages: &'a [DescriptorProto], around: &str, package: &'a str) {
-        for message in messages {
-            let name = format!("{around}.{}", message.name());
-            self.add(&message.nested_type, &name, package);
-            self.packages.insert(name.clone(), package);
-            self.messages.insert(name, message);
-        }
-    }
-
-    /// Whether the source spells out the field's label. Confluent's registry compares only those.
-    fn has_label(&self, field: &FieldDescriptorProto) -> bool {
-        field.label() != Label::Optional
-            || field.proto3_optional()
-            || (!self.is_proto3 && field.oneof_index.is_none())
-    }
-
-    /// The entry message of a map field.
-    fn entry(&self, field: &FieldDescriptorProto) -> Option<&'a DescriptorProto> {
-        let message = self.messages.get(field.type_name()).copied()?;
-        message.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry).then_some(message)
-    }
-
-    /// The type without its package.
-    fn local<'n>(&self, name: &'n str) -> &'n str {
-        let package = self.packages.get(name).copied().unwrap_or_default();
-        let name = name.trim_start_matches('.');
-        name.strip_prefix(package).unwrap_or(name).trim_start_matches('.')
-    }
-}
-
-fn joined(around: &str, name: &str) -> String {
-    if name.is_empty() { around.to_owned() } else { format!("{around}.{name}") }
-}
-
 struct Check<'a> {
-    original: Types<'a>,
-    update: Types<'a>,
+    original: &'a Symbols,
+    update: &'a Symbols,
     sides: Sides,
     path: Vec<String>,
     /// Pairs of messages that have been compared, or are being.
-    met: HashSet<(String, String)>,
+    met: HashSet<(Id, Id)>,
     found: Vec<Difference>,
-    /// Pairs of types that were too deep to compare in place.
-    deferred: Vec<(&'a str, &'a str)>,
+    /// Pairs of messages that were too deep to compare in place.
+    deferred: Vec<(Id, Id)>,
 }
 
 /// Groups the scalar types that are wire compatible with each other.
-fn scalar(field: &FieldDescriptorProto) -> Option<u8> {
-    Some(match field.r#type() {
+fn scalar(kind: Type) -> Option<u8> {
+    Some(match kind {
         Type::Int32 | Type::Int64 | Type::Uint32 | Type::Uint64 | Type::Bool | Type::Enum => 0,
         Type::Sint32 | Type::Sint64 => 1,
         Type::String | Type::Bytes => 2,
@@ -122,14 +62,13 @@ fn scalar(field: &FieldDescriptorProto) -> Option<u8> {
     })
 }
 
-/// The name of the oneof that a field belongs to.
-fn choice<'m>(message: &'m DescriptorProto, field: &FieldDescriptorProto) -> Option<&'m str> {
-    let at = field.oneof_index.filter(|_| !field.proto3_optional())?;
-    message.oneof_decl.get(usize::try_from(at).ok()?).map(prost_types::OneofDescriptorProto::name)
-}
-
-fn by_number(message: &DescriptorProto) -> BTreeMap<i32, &FieldDescriptorProto> {
-    message.field.iter().map(|field| (field.number(), field)).collect()
+fn by_number(layout: &Layout) -> BTreeMap<i32, &Member> {
+    layout
+        .members
+        .iter()
+        .filter(|member| !member.is_extension)
+        .map(|member| (member.number, member))
+        .collect()
 }
 
 impl<'a> Check<'a> {
@@ -187,71 +126,66 @@ impl<'a> Check<'a> {
         self.path.pop();
     }
 
-    fn messages(
-        &mut self,
-        original: &'a [DescriptorProto],
-        update: &'a [DescriptorProto],
-        around: &[String; 2],
-    ) {
-        let is_own = |message: &&DescriptorProto| !message.options.as_ref().is_some_and(|it| it.map_entry());
-        let by_name: HashMap<_, _> = update.iter().map(|other| (other.name(), other)).collect();
-        for one in original.iter().filter(is_own) {
-            let other = by_name.get(one.name()).copied();
-            self.within(one.name(), |check| match other {
-                None => check.add("MESSAGE_REMOVED"),
-                Some(other) => {
-                    let names = [0, 1].map(|side| joined(&dotted(&around[side]), one.name()));
-                    check.message(one, other, &names);
+    /// Compares the messages that two scopes declare.
+    fn messages(&mut self, original: (Id, &Declarations), update: (Id, &Declarations)) {
+        let remaining: HashSet<_> = update.1.messages.iter().map(|message| &message.name).collect();
+        for one in original.1.messages.iter().filter(|message| message.map_entry().is_none()) {
+            self.within(&one.name, |check| match remaining.contains(&one.name) {
+                false => check.add("MESSAGE_REMOVED"),
+                true => {
+                    check.message(
+                        check.original.enter(original.0, &one.name),
+                        check.update.enter(update.0, &one.name),
+                    );
                 }
             });
         }
     }
 
-    fn message(&mut self, one: &'a DescriptorProto, other: &'a DescriptorProto, names: &[String; 2]) {
-        if !self.met.insert((names[0].clone(), names[1].clone())) {
+    fn message(&mut self, original: Id, update: Id) {
+        if !self.met.insert((original, update)) {
             return;
         }
+        let symbols: (&'a Symbols, &'a Symbols) = (self.original, self.update);
+        let (one, other) = (symbols.0.layout(original), symbols.1.layout(update));
         let (before, after) = (by_number(one), by_number(other));
-        self.choices(one, other, &before);
+        self.oneofs(other, &before);
         let numbers: BTreeSet<i32> = before.keys().chain(after.keys()).copied().collect();
         // Removing a whole oneof counts only as removing its fields.
-        let remaining: HashSet<_> = other.field.iter().filter_map(|field| choice(other, field)).collect();
-        let has_left = |field: &FieldDescriptorProto, now: Option<&FieldDescriptorProto>| {
-            let is_in = now.and_then(|now| choice(other, now));
-            choice(one, field).is_some_and(|name| remaining.contains(name) && is_in != Some(name))
+        let indexes: HashMap<_, _> = other.oneofs.iter().enumerate().map(|(at, name)| (name, at)).collect();
+        let remaining: Vec<_> = one.oneofs.iter().map(|name| indexes.get(name).copied()).collect();
+        let has_left = |field: &Member, now: Option<&&Member>| {
+            field
+                .oneof
+                .and_then(|at| remaining[at])
+                .is_some_and(|at| now.and_then(|now| now.oneof) != Some(at))
         };
+        let is_required = |field: &Member| field.label == Some(Label::Required);
         for number in numbers {
             self.within(number.to_string(), |check| match (before.get(&number), after.get(&number)) {
-                (Some(field), now) if has_left(field, now.copied()) => check.add("ONEOF_FIELD_REMOVED"),
+                (Some(field), now) if has_left(field, now) => check.add("ONEOF_FIELD_REMOVED"),
                 (Some(one_field), Some(other_field)) => check.field(one_field, other_field),
-                (Some(field), None) if field.label() == Label::Required => {
-                    check.add("REQUIRED_FIELD_REMOVED");
-                }
-                (None, Some(field)) if field.label() == Label::Required => check.add("REQUIRED_FIELD_ADDED"),
+                (Some(field), None) if is_required(field) => check.add("REQUIRED_FIELD_REMOVED"),
+                (None, Some(field)) if is_required(field) => check.add("REQUIRED_FIELD_ADDED"),
                 _ => {}
             });
         }
-        self.messages(&one.nested_type, &other.nested_type, names);
+        if let (Some(one), Some(other)) = (&symbols.0[original].message, &symbols.1[update].message) {
+            self.messages((original, &one.declared), (update, &other.declared));
+        }
     }
 
     /// Existing fields may move into a oneof only one at a time, and only into a new one.
-    fn choices(
-        &mut self,
-        one: &DescriptorProto,
-        other: &DescriptorProto,
-        before: &BTreeMap<i32, &FieldDescriptorProto>,
-    ) {
-        let mut known_by_choice: HashMap<_, Vec<&FieldDescriptorProto>> = HashMap::new();
-        for field in &other.field {
-            known_by_choice
-                .entry(choice(other, field))
-                .or_default()
-                .extend(before.get(&field.number()).copied());
+    fn oneofs(&mut self, other: &Layout, before: &BTreeMap<i32, &Member>) {
+        let mut counts = vec![(0, 0); other.oneofs.len()];
+        for field in &other.members {
+            if let (Some(at), Some(known)) = (field.oneof, before.get(&field.number)) {
+                let (moved, stayed) = &mut counts[at];
+                *(if known.oneof.is_none() { moved } else { stayed }) += 1;
+            }
         }
-        for declared in &other.oneof_decl {
-            let known = known_by_choice.remove(&Some(declared.name())).unwrap_or_default();
-            let moved = known.iter().filter(|field| choice(one, field).is_none()).count();
-            self.within(declared.name(), |check| match (moved, known.len() - moved) {
+        for (name, counts) in other.oneofs.iter().zip(counts) {
+            self.within(name, |check| match counts {
                 (0, _) | (1, 0) => {}
                 (1, _) => check.add("FIELD_MOVED_TO_EXISTING_ONEOF"),
                 _ => check.add("MULTIPLE_FIELDS_MOVED_TO_ONEOF"),
@@ -259,52 +193,39 @@ impl<'a> Check<'a> {
         }
     }
 
-    fn field(&mut self, before: &'a FieldDescriptorProto, after: &'a FieldDescriptorProto) {
-        match (self.original.entry(before), self.update.entry(after)) {
-            (Some(before), Some(after)) => {
-                for (before, after) in before.field.iter().zip(&after.field).take(2) {
-                    self.single(before, after);
-                }
-            }
-            (None, None) => self.single(before, after),
-            _ => self.add("FIELD_KIND_CHANGED"),
+    fn field(&mut self, before: &Member, after: &Member) {
+        match (before.key, after.key) {
+            (Some(_), None) | (None, Some(_)) => return self.add("FIELD_KIND_CHANGED"),
+            (Some(one), Some(other)) if scalar(one) != scalar(other) => self.add("FIELD_SCALAR_KIND_CHANGED"),
+            _ => {}
         }
-    }
-
-    /// Compares fields that are not maps.
-    fn single(&mut self, before: &'a FieldDescriptorProto, after: &'a FieldDescriptorProto) {
-        let is_relabelled = before.label() != after.label()
-            && !matches!(before.r#type(), Type::String | Type::Bytes)
-            && self.original.has_label(before)
-            && self.update.has_label(after);
-        match (scalar(before), scalar(after)) {
-            (Some(before), Some(after)) if before == after && is_relabelled => {
+        // Confluent's registry compares only labels that both files spell out.
+        let is_relabeled = before.label.zip(after.label).is_some_and(|(before, after)| before != after)
+            && !matches!(before.kind, Type::String | Type::Bytes);
+        match (scalar(before.kind), scalar(after.kind)) {
+            (Some(before), Some(after)) if before == after && is_relabeled => {
                 self.add("FIELD_NUMERIC_LABEL_CHANGED");
             }
             (Some(before), Some(after)) if before == after => {}
             (Some(_), Some(_)) => self.add("FIELD_SCALAR_KIND_CHANGED"),
-            (None, None) => self.named(before.type_name(), after.type_name()),
+            (None, None) => self.named(before, after),
             _ => self.add("FIELD_KIND_CHANGED"),
         }
     }
 
-    fn named(&mut self, before: &'a str, after: &'a str) {
-        if self.original.local(before) != self.update.local(after) {
-            return self.add("FIELD_NAMED_TYPE_CHANGED");
-        }
-        if self.path.len() >= PATH_STEPS_MAX {
-            return self.deferred.push((before, after));
-        }
-        let (one, other) = (self.original.messages.get(before), self.update.messages.get(after));
-        if let (Some(one), Some(other)) = (one.copied(), other.copied()) {
-            self.message(one, other, &[before.to_owned(), after.to_owned()]);
+    /// Types that are not defined are known only by their names.
+    fn named(&mut self, before: &Member, after: &Member) {
+        match before.target.zip(after.target) {
+            None if before.type_name == after.type_name => {}
+            Some((before, after)) if self.original.local_name(before) == self.update.local_name(after) => {
+                match self.path.len() {
+                    PATH_STEPS_MAX.. => self.deferred.push((before, after)),
+                    _ => self.message(before, after),
+                }
+            }
+            _ => self.add("FIELD_NAMED_TYPE_CHANGED"),
         }
     }
-}
-
-/// A package or type as the beginning of a full name.
-fn dotted(name: &str) -> String {
-    if name.is_empty() || name.starts_with('.') { name.to_owned() } else { format!(".{name}") }
 }
 
 #[cfg(test)]

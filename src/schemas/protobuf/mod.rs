@@ -1,72 +1,156 @@
-//! Protobuf schemas: compiling ([`compile`]), canonical text ([`print`]), [`compatibility`], and conversion of records
-//! to and from JSON ([`record`]).
+//! Protobuf schemas: their stored text, [`compatibility`], and conversion of records to and from JSON ([`record`]).
+//!
+//! As in Confluent's registry, a file is parsed, not compiled: options need no declaration, and imports no file.
 
 mod built_in;
+mod check;
 pub mod compatibility;
-mod compile;
-mod limits;
-mod print;
+mod descriptor;
+mod earlier;
+mod indexes;
+mod layout;
+mod normalize;
 pub mod record;
+mod source;
+mod symbols;
+mod tags;
+mod tree;
+
+use std::collections::HashSet;
+use std::sync::Arc;
 
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use prost::Message as _;
-use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, ReflectMessage as _};
-use prost_types::FileDescriptorProto;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use check::Check;
+use symbols::{Id, Symbols};
+use tree::File;
 
 use crate::Invalid;
 
-/// A file, with all that it imports.
+/// A file, with all that it refers to.
 #[derive(Debug, Clone)]
 pub struct Document {
-    /// As written: type names and options are not resolved.
-    written: FileDescriptorProto,
-    file: FileDescriptor,
+    file: Arc<File>,
+    /// The file is the last of its files. Changed tags are not in it.
+    symbols: Arc<Symbols>,
+    package: Id,
+    is_descriptor: bool,
+}
+
+fn invalid(what: String) -> Invalid {
+    Invalid::new("", what)
+}
+
+/// The file in a source or a descriptor, and whether it is a descriptor. An error begins with `name`.
+fn read(name: &str, text: &str) -> Result<(Arc<File>, bool), Invalid> {
+    let error = match source::parse(text) {
+        Ok(file) => return Ok((Arc::new(file), false)),
+        Err(error) => error,
+    };
+    let Ok(bytes) = STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')) else {
+        return Err(invalid(format!("{name}:{error}")));
+    };
+    // What is stored must be a source, within the same limits.
+    match descriptor::read(&bytes).map(|file| source::print(&file)) {
+        Ok(text) if !text.is_empty() => source::parse(&text).map(|file| (Arc::new(file), true)),
+        Ok(_) => Err("it is empty".to_owned()),
+        Err(why) => Err(why),
+    }
+    .map_err(|why| invalid(format!("{name}:{error}; as a descriptor in base64: {why}")))
 }
 
 impl Document {
     /// `text` is a file's source, or its descriptor in base64, which some clients send. `references` are keyed by
     /// import name.
     pub fn parse(text: &str, references: &[(&str, &str)]) -> Result<Self, Invalid> {
-        compile::compile(text, references)
+        let replaced: HashSet<_> = references.iter().map(|(name, _)| *name).collect();
+        let built_in = built_in::files().map_err(invalid)?.iter();
+        let mut files: Vec<_> =
+            built_in.filter(|(name, _)| !replaced.contains(name.as_str())).cloned().collect();
+        for (name, text) in references {
+            files.push(((*name).to_owned(), read(name, text)?.0));
+        }
+        let (file, is_descriptor) = read("schema.proto", text)?;
+        files.push((String::new(), Arc::clone(&file)));
+        let symbols = Arc::new(Symbols::new(files).map_err(invalid)?);
+        let package = symbols.files.last().map_or(symbols::ROOT, |(.., package)| *package);
+        Ok(Self { file, symbols, package, is_descriptor })
+    }
+
+    /// Refuses a file that uses a type which nothing defines.
+    pub fn check(&self) -> Result<(), Invalid> {
+        Check::lenient(&self.symbols, &self.file).run(self.package).map_err(invalid)
+    }
+
+    /// Also refuses a type that is not imported, and fields with the same number or name.
+    pub fn check_fields(&self) -> Result<(), Invalid> {
+        Check::strict(&self.symbols, &self.file).run(self.package).map_err(invalid)
     }
 
     /// The text that is stored.
     #[must_use]
     pub fn canonical(&self) -> String {
-        print::text(&self.written, false)
+        source::print(&self.file)
     }
 
-    /// The canonical text with sorted fields, options and imports.
+    /// The canonical text with qualified names, and sorted fields, options and imports.
     #[must_use]
     pub fn normalized(&self) -> String {
-        print::text(&print::with_custom_options(&self.file), true)
+        source::print(&self.file_in_form(true))
+    }
+
+    fn file_in_form(&self, is_normal: bool) -> File {
+        let file = File::clone(&self.file);
+        if is_normal { normalize::normalized(&self.symbols, self.package, file) } else { file }
+    }
+
+    /// The canonical text without custom options, extension ranges and `extend` statements.
+    #[must_use]
+    pub fn without_extensions(&self) -> String {
+        let mut file = File::clone(&self.file);
+        file.change_declarations(&mut |declared| declared.extends.clear());
+        file.change_messages(&mut |message| message.extensions.clear());
+        file.change_options(&mut |options| options.retain(|option| !option.is_custom()));
+        source::print(&file)
     }
 
     /// The file's descriptor in base64.
     #[must_use]
     pub fn serialized(&self) -> String {
-        let Some(mut descriptor) = whole_descriptor(&self.file) else {
-            return STANDARD.encode(self.file.encode_to_vec());
-        };
-        descriptor.clear_field_by_name("source_code_info");
-        STANDARD.encode(descriptor.encode_to_vec())
+        STANDARD.encode(descriptor::write(&self.symbols, self.package, &self.file))
+    }
+
+    /// Whether `stored` is the text that earlier versions of klamm stored for this schema, as a client sent it.
+    #[must_use]
+    pub fn was_stored_as(&self, stored: &Self, is_normal: bool) -> bool {
+        let sent = earlier::Sent { is_descriptor: self.is_descriptor, is_normal };
+        let text = |document: &Self| earlier::common_text(document.file_in_form(is_normal), sent);
+        text(self) == text(stored)
+    }
+
+    /// The messages and fields that have tags: the path, whether it is a field, and the tags.
+    #[must_use]
+    pub fn tags(&self) -> Vec<(String, bool, Vec<String>)> {
+        let mut all = Vec::new();
+        tags::collect(&self.file.declared.messages, "", &mut all);
+        all
+    }
+
+    /// Changes the tags of the message or field at `path`, which does not include the package.
+    pub fn edit_tags(
+        &mut self,
+        path: &str,
+        is_field: bool,
+        edit: impl FnOnce(&mut Vec<String>),
+    ) -> Result<(), Invalid> {
+        let what = if is_field { "field" } else { "message" };
+        tags::edit(Arc::make_mut(&mut self.file), path, is_field, edit)
+            .ok_or_else(|| invalid(format!("the schema has no {what} {path:?}")))
     }
 
     /// The fields of the file's outermost messages.
     pub(crate) fn field_names(&self) -> Vec<String> {
-        let fields = self.written.message_type.iter().flat_map(|message| &message.field);
-        fields.map(|field| field.name().to_owned()).collect()
+        let messages = &self.record_file().0.declared.messages;
+        messages.iter().flat_map(|message| message.all_fields()).map(|field| field.name.clone()).collect()
     }
-
-    fn pool(&self) -> &DescriptorPool {
-        self.file.parent_pool()
-    }
-}
-
-/// The file's descriptor including custom options, which `FileDescriptorProto` cannot hold.
-fn whole_descriptor(file: &FileDescriptor) -> Option<DynamicMessage> {
-    let plain = file.file_descriptor_proto().descriptor();
-    let extended = file.parent_pool().get_message_by_name(plain.full_name());
-    DynamicMessage::decode(extended.unwrap_or(plain), file.encode_to_vec().as_slice()).ok()
 }

@@ -2,9 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_schemas::protobuf::record::decode;
+use klamm_schemas::protobuf::record::{Form, decode};
 use klamm_schemas::{Kind, Parsed};
-use serde_json::Value;
 
 use super::{assert_refused, differences, joined, nested, read};
 
@@ -29,9 +28,9 @@ fn field(tag: &[u8], value: &[u8]) -> Vec<u8> {
     [&bytes, &[length as u8][..], value].concat()
 }
 
-fn decoded(schema: &Parsed, bytes: &[u8]) -> Result<Value, String> {
+fn decoded(schema: &Parsed, bytes: &[u8]) -> Result<(), String> {
     let Parsed::Protobuf(document) = schema else { panic!("no Protobuf") };
-    decode(document.message(&[0]).unwrap(), bytes).map_err(|error| error.to_string())
+    decode(document.message(&[0]).unwrap(), bytes, Form::Plain).map(drop).map_err(|error| error.to_string())
 }
 
 #[test]
@@ -46,24 +45,27 @@ fn options_are_nested_up_to_the_limit_whatever_the_brackets() {
         read(Kind::Protobuf, &with_option(&format!("{} = {{}}", ".a".repeat(300_000)))),
         "limit of 64 levels",
     );
-    assert_refused(proto3(&format!("option {} = 1;", nested(300_000, "(", "a", ")"))), "limit of 64 levels");
+    assert_refused(proto3(&format!("option {} = 1;", nested(300_000, "(", "a", ")"))), "expected the name");
     assert_refused(proto3(&nested(100_000, "message M {", "", "}")), "limit of 64 levels");
 }
 
 #[test]
 fn a_descriptor_has_the_same_limits_as_a_source() {
-    let name = field(b"\x12", b"\x0a\x01o\x10\x01");
-    let option = [name, field(b"\x42", nested(300_000, "a<", "", ">").as_bytes())].concat();
-    let descriptor = field(b"\x42", &field(b"\xba\x3e", &option));
-    assert_refused(
-        read(Kind::Protobuf, &STANDARD.encode(descriptor)),
-        "an option is nested deeper than the limit",
-    );
+    let descriptor = |depth| {
+        let name = field(b"\x0a", b"M");
+        let message =
+            (1..depth).fold(name.clone(), |inner, _| [name.clone(), field(b"\x1a", &inner)].concat());
+        read(Kind::Protobuf, &STANDARD.encode(field(b"\x22", &message)))
+    };
+    assert!(descriptor(64).is_ok());
+    assert_refused(descriptor(65), "limit of 64 levels");
+    assert_refused(descriptor(3_000), "limit of 128 levels");
 }
 
 #[test]
-fn a_descriptor_of_an_unknown_syntax_is_refused() {
-    assert_refused(read(Kind::Protobuf, &STANDARD.encode(field(b"\x62", b"editions"))), "proto2 and proto3");
+fn many_values_of_one_option_are_merged() {
+    let options = joined(30_000, " ", |n| format!("option (confluent.file_meta).tags = \"{n}\";"));
+    assert_eq!(proto3(&options).unwrap().normalized().lines().count(), 30_006);
 }
 
 #[test]
@@ -84,16 +86,15 @@ fn a_map_whose_values_are_its_own_entries_is_printed_and_compared() {
 }
 
 #[test]
-fn wide_messages_and_long_names_have_limits() {
+fn messages_may_be_wide_but_names_have_a_limit() {
     let fields = |count| {
         format!(
             "message M {{ {} }}",
             joined(count, " ", |n| format!("optional int32 f{n} = {};", n + 20_000))
         )
     };
-    let wide = proto3(&fields(3_000)).unwrap();
-    assert_eq!((differences(&wide, &wide), wide.canonical().lines().count()), (vec![], 3_004));
-    assert_refused(proto3(&fields(10_001)), "limit of 10000");
+    let wide = proto3(&fields(30_000)).unwrap();
+    assert_eq!((differences(&wide, &wide), wide.canonical().lines().count()), (vec![], 30_004));
     assert_refused(proto3(&format!("package a{};", ".a".repeat(100_000))), "limit of 1024 bytes");
 }
 
@@ -117,7 +118,7 @@ fn deep_records_are_refused_inside_any_too() {
         (0..depth).fold(Vec::new(), |inner, _| field(b"\x12", &[&url[..], &field(b"\x12", &inner)].concat()))
     };
     assert!(decoded(&schema, &plain(99)).is_ok() && decoded(&schema, &packed(60)).is_ok());
-    assert_refused(decoded(&schema, &plain(5_000)), "recursion limit");
+    assert_refused(decoded(&schema, &plain(5_000)), "limit of 128 levels");
     assert_refused(decoded(&schema, &packed(5_000)), "limit of 128 levels");
 }
 

@@ -1,11 +1,19 @@
-//! Files that a schema may import without a reference, beside `google/protobuf/`: Confluent's serializers register none of them.
+//! Files whose types a schema may use without a reference: Confluent's serializers register none of them.
 
-/// The declarations of each file. All are proto3, and their package is their directory.
+use std::sync::{Arc, LazyLock};
+
+use super::source::parse;
+use super::symbols::Symbols;
+use super::tree::File;
+
+/// The declarations of each file. Its package is its directory, and it is proto3 unless it says otherwise.
 const FILES: &[(&str, &str)] = &[
     (
         "confluent/meta.proto",
         r#"import "google/protobuf/descriptor.proto";
-        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
+        message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3;
+        repeated Rule rules = 4; }
+        message Rule { string name = 1; string doc = 2; string expr = 3; string sql = 4; }
         extend google.protobuf.FileOptions { Meta file_meta = 1088; }
         extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
         extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
@@ -15,6 +23,32 @@ const FILES: &[(&str, &str)] = &[
     (
         "confluent/type/decimal.proto",
         "message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }",
+    ),
+    ("confluent/type/variant.proto", "message Variant { bytes metadata = 1; bytes value = 2; }"),
+    ("google/protobuf/any.proto", "message Any { string type_url = 1; bytes value = 2; }"),
+    ("google/protobuf/api.proto", include_str!("api.proto")),
+    ("google/protobuf/compiler/plugin.proto", include_str!("plugin.proto")),
+    ("google/protobuf/descriptor.proto", include_str!("descriptor.proto")),
+    ("google/protobuf/duration.proto", "message Duration { int64 seconds = 1; int32 nanos = 2; }"),
+    ("google/protobuf/empty.proto", "message Empty {}"),
+    ("google/protobuf/field_mask.proto", "message FieldMask { repeated string paths = 1; }"),
+    ("google/protobuf/source_context.proto", "message SourceContext { string file_name = 1; }"),
+    (
+        "google/protobuf/struct.proto",
+        "message Struct { map<string, Value> fields = 1; }
+        message Value { oneof kind { NullValue null_value = 1; double number_value = 2; string string_value = 3;
+        bool bool_value = 4; Struct struct_value = 5; ListValue list_value = 6; } }
+        message ListValue { repeated Value values = 1; } enum NullValue { NULL_VALUE = 0; }",
+    ),
+    ("google/protobuf/timestamp.proto", "message Timestamp { int64 seconds = 1; int32 nanos = 2; }"),
+    ("google/protobuf/type.proto", include_str!("type.proto")),
+    (
+        "google/protobuf/wrappers.proto",
+        "message DoubleValue { double value = 1; } message FloatValue { float value = 1; }
+        message Int64Value { int64 value = 1; } message UInt64Value { uint64 value = 1; }
+        message Int32Value { int32 value = 1; } message UInt32Value { uint32 value = 1; }
+        message BoolValue { bool value = 1; } message StringValue { string value = 1; }
+        message BytesValue { bytes value = 1; }",
     ),
     (
         "google/type/calendar_period.proto",
@@ -88,26 +122,25 @@ const FILES: &[(&str, &str)] = &[
     ),
 ];
 
-/// The source of the file that is imported as `name`.
-pub(super) fn source(name: &str) -> Option<String> {
-    let (_, declarations) = FILES.iter().find(|(known, _)| *known == name)?;
-    let package = name.rsplit_once('/')?.0.replace('/', ".");
-    Some(format!("syntax = \"proto3\"; package {package}; {declarations}"))
+type Files = Vec<(String, Arc<File>)>;
+
+/// Each file with the name by which it is imported.
+pub(super) fn files() -> Result<&'static Files, String> {
+    static PARSED: LazyLock<Result<Files, String>> = LazyLock::new(|| {
+        let parsed = FILES.iter().map(|(name, declarations)| {
+            let syntax = if declarations.contains("syntax = \"") { "" } else { "syntax = \"proto3\";" };
+            let package = name.rsplit_once('/').unwrap_or_default().0.replace('/', ".");
+            let file = File { package, ..parse(&format!("{syntax}{declarations}"))? };
+            Ok(((*name).to_owned(), Arc::new(file)))
+        });
+        parsed.collect()
+    });
+    PARSED.as_ref().map_err(Clone::clone)
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::super::{Document, record};
-    use super::*;
-
-    #[test]
-    fn every_file_is_imported_without_a_reference() {
-        let imports: String = FILES.iter().map(|(name, _)| format!("import \"{name}\";")).collect();
-        let source = format!("syntax = \"proto3\"; {imports} message M {{ google.type.Money price = 1; }}");
-        let message = Document::parse(&source, &[]).unwrap().message(&[0]).unwrap();
-        let bytes = record::encode(&message, &json!({"price": {"currencyCode": "EUR", "units": 5}}));
-        assert_eq!(bytes.unwrap(), b"\x0a\x07\x0a\x03EUR\x10\x05");
-    }
+/// The names of these files alone.
+pub(super) fn symbols() -> Result<&'static Symbols, String> {
+    static SYMBOLS: LazyLock<Result<Symbols, String>> =
+        LazyLock::new(|| Symbols::new(files()?.iter().cloned()));
+    SYMBOLS.as_ref().map_err(Clone::clone)
 }

@@ -1,0 +1,7 @@
+//! Converts between a file and its `FileDescriptorProto`, which some clients send and request in base64.
+
+mod read;
+mod write;
+
+pub(super) use read::{keeps, read};
+pub(super) use write::write;

@@ -1,0 +1,215 @@
+//! The fields of a message with their types resolved, as records and comparisons need them. A layout is computed when
+//! it is first used.
+
+use std::collections::{HashMap, HashSet};
+
+use super::symbols::{Id, NAME_BYTES_MAX, Symbols};
+use super::tree::{
+    Constant, Field, Label, NUMBER_MAX, NamedOption, Syntax, Type, camel_case, scalar, text_of, value_of,
+};
+
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The fields by number, and then the extensions.
+    pub(super) members: Vec<Member>,
+    pub(super) by_number: HashMap<i32, usize>,
+    /// By JSON name and by declared name.
+    pub(super) by_name: HashMap<String, usize>,
+    pub(super) oneofs: Vec<String>,
+    pub(super) required: Vec<usize>,
+    /// Why no record can have this message.
+    pub(super) fault: Option<String>,
+}
+
+/// A field or an extension.
+#[derive(Debug)]
+pub(super) struct Member {
+    pub(super) name: String,
+    pub(super) json_name: String,
+    pub(super) number: i32,
+    /// As written.
+    pub(super) label: Option<Label>,
+    /// The type of the keys, if this is a map.
+    pub(super) key: Option<Type>,
+    /// Of a map, the type of its values. [`Type::Message`] if the type is not defined.
+    pub(super) kind: Type,
+    /// The message or enum, if it is defined.
+    pub(super) target: Option<Id>,
+    /// As written.
+    pub(super) type_name: String,
+    pub(super) oneof: Option<usize>,
+    pub(super) is_extension: bool,
+    /// Whether a record tells an unset field from one with the default value.
+    pub(super) has_presence: bool,
+    pub(super) is_packed: bool,
+}
+
+impl Member {
+    pub(super) fn is_list(&self) -> bool {
+        self.label == Some(Label::Repeated) && self.key.is_none()
+    }
+
+    pub(super) fn is_message(&self) -> bool {
+        matches!(self.kind, Type::Message | Type::Group)
+    }
+
+    pub(super) fn is_undefined(&self) -> bool {
+        self.is_message() && self.target.is_none()
+    }
+
+    pub(super) fn is_packable(&self) -> bool {
+        self.is_list() && !self.is_message() && !matches!(self.kind, Type::String | Type::Bytes)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct EnumLayout {
+    /// Of aliases, the first.
+    pub(super) names: HashMap<i32, String>,
+    pub(super) numbers: HashMap<String, i32>,
+}
+
+impl Symbols {
+    pub(super) fn enum_layout(&self, id: Id) -> &EnumLayout {
+        self[id].enum_layout.get_or_init(|| {
+            let mut layout = EnumLayout::default();
+            for value in self[id].enumeration.iter().flat_map(|one| &one.values) {
+                // A name that is taken would be read back as another number.
+                if *layout.numbers.entry(value.name.clone()).or_insert(value.number) == value.number {
+                    layout.names.entry(value.number).or_insert_with(|| value.name.clone());
+                }
+            }
+            Box::new(layout)
+        })
+    }
+
+    pub(super) fn layout(&self, id: Id) -> &Layout {
+        self[id].layout.get_or_init(|| {
+            let Some(message) = &self[id].message else { return Box::default() };
+            let alone = message.fields.iter().map(|field| (field, None));
+            let oneofs = message.oneofs.iter().enumerate();
+            let chosen =
+                oneofs.flat_map(|(at, oneof)| oneof.fields.iter().map(move |field| (field, Some(at))));
+            let mut members: Vec<_> = alone
+                .chain(chosen)
+                .map(|(field, oneof)| self.member(id, self[id].file, field, oneof))
+                .collect();
+            let mut numbers: HashSet<_> = members.iter().map(|member| member.number).collect();
+            let extensions = self[id].extended_by.iter().rev().filter_map(|id| self.extension_member(*id));
+            members
+                .extend(extensions.filter(|member| is_legal(member.number) && numbers.insert(member.number)));
+            members.sort_by_key(|member| (member.is_extension, member.number));
+            let oneofs = message.oneofs.iter().map(|oneof| oneof.name.clone()).collect();
+            let mut layout = Layout { members, oneofs, ..Layout::default() };
+            let fault =
+                layout.index().or_else(|| self[id].is_ambiguous.then(|| "is defined twice".to_owned()));
+            layout.fault = fault.map(|fault| format!("the message {} {fault}", self.full_name(id)));
+            Box::new(layout)
+        })
+    }
+
+    pub(super) fn extension_member(&self, id: Id) -> Option<Member> {
+        let member = self.member(self.parent(id), self[id].file, self[id].extension.as_ref()?, None);
+        let name = format!("[{}]", self.full_name(id));
+        let has_presence = !member.is_list() && member.key.is_none();
+        Some(Member { json_name: name.clone(), name, is_extension: true, has_presence, ..member })
+    }
+
+    /// The kind and the declaration of the type that `name` means in `scope`.
+    pub(super) fn resolve(&self, scope: Id, name: &str) -> (Type, Option<Id>) {
+        scalar(name).map(|kind| (kind, None)).unwrap_or_else(|| {
+            let target = self.find_type(scope, name);
+            let is_enum = target.is_some_and(|id| self[id].enumeration.is_some());
+            (if is_enum { Type::Enum } else { Type::Message }, target)
+        })
+    }
+
+    fn member(&self, scope: Id, file: usize, field: &Field, oneof: Option<usize>) -> Member {
+        let (mut key, mut type_name) = (field.key, field.type_name.as_str());
+        let (mut kind, mut target) = self.resolve(scope, type_name);
+        if let Some(id) = target.filter(|_| key.is_none() && field.label == Some(Label::Repeated))
+            && let Some((entry_key, value)) = self[id].message.as_ref().and_then(|entry| entry.map_entry())
+        {
+            (key, type_name) = (Some(entry_key), value);
+            (kind, target) = self.resolve(id, value);
+        }
+        let is_proto3 = self.files[file].1.syntax == Some(Syntax::Proto3);
+        // The text of a file of an edition has no syntax, and its features as options.
+        let feature = |name| feature(&field.options, name).or_else(|| self.file_feature(file, name));
+        let is_delimited =
+            kind == Type::Message && key.is_none() && feature("message_encoding") == Some("DELIMITED");
+        let is_implicit = match feature("field_presence") {
+            Some(presence) => presence == "IMPLICIT",
+            None => is_proto3 && field.label.is_none(),
+        };
+        let is_single = key.is_none() && field.label != Some(Label::Repeated);
+        let mut member = Member {
+            name: field.name.clone(),
+            json_name: text_of(&field.options, "json_name")
+                .map_or_else(|| camel_case(&field.name), str::to_owned),
+            number: field.number,
+            label: field.label,
+            key,
+            kind: if field.group.is_some() || is_delimited { Type::Group } else { kind },
+            target,
+            type_name: crate::beginning(type_name, NAME_BYTES_MAX + 1),
+            oneof,
+            is_extension: false,
+            has_presence: is_single && (!is_implicit || oneof.is_some() || kind == Type::Message),
+            is_packed: text_of(&field.options, "packed").map_or(is_proto3, |packed| packed == "true"),
+        };
+        member.is_packed &= member.is_packable();
+        member
+    }
+
+    fn file_feature(&self, file: usize, name: &str) -> Option<&str> {
+        // Protobuf's own options come first in the text of a descriptor, and there are fewer than this.
+        const OWN_OPTIONS_MAX: usize = 32;
+        let options = &self.files[file].1.options;
+        feature(&options[..options.len().min(OWN_OPTIONS_MAX)], name)
+    }
+}
+
+fn feature<'a>(options: &'a [NamedOption], name: &str) -> Option<&'a str> {
+    match value_of(options, "features")? {
+        Constant::Map(features) => features.get(name)?.text(),
+        _ => None,
+    }
+}
+
+fn is_legal(number: i32) -> bool {
+    (1..=NUMBER_MAX).contains(&number)
+}
+
+impl Layout {
+    /// Fills the indexes, and returns what is wrong with the fields.
+    fn index(&mut self) -> Option<String> {
+        let mut uses: HashMap<String, usize> = HashMap::new();
+        for member in &self.members {
+            *uses.entry(member.json_name.clone()).or_default() += 1;
+        }
+        let mut fault = None;
+        for (at, member) in self.members.iter_mut().enumerate() {
+            // Fields such as `a_b` and `aB` would overwrite each other, and `@` begins the keys that are no fields.
+            if uses.get(&member.json_name) != Some(&1) || member.json_name.starts_with('@') {
+                member.json_name.clone_from(&member.name);
+            }
+            if self.by_name.insert(member.json_name.clone(), at).is_some() {
+                fault = Some(format!("has two fields named {}", member.name));
+            }
+            if self.by_number.insert(member.number, at).is_some() {
+                fault = Some(format!("has two fields with the number {}", member.number));
+            }
+            if !is_legal(member.number) {
+                fault = Some(format!("has a field {} whose number is not in 1 to {NUMBER_MAX}", member.name));
+            }
+            if member.label == Some(Label::Required) && !member.is_extension {
+                self.required.push(at);
+            }
+        }
+        for (at, member) in self.members.iter().enumerate() {
+            self.by_name.entry(member.name.clone()).or_insert(at);
+        }
+        fault
+    }
+}

@@ -1,0 +1,266 @@
+//! Decodes a record to JSON.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use prost::encoding::WireType;
+
+use super::scalar::scalar_json;
+use super::well_known::{self, Special};
+use super::wire::{Raw, read_field, read_value, wire_type};
+use super::{DEPTH_MAX, Fault, Message, PACKED, TYPE, UNKNOWN};
+use crate::Unreadable;
+use crate::budget::{Budget, VALUE_BYTES};
+use crate::exact::{Json, Members};
+use crate::protobuf::layout::{Layout, Member};
+use crate::protobuf::symbols::{Id, Symbols};
+use crate::protobuf::tree::{Type, keyword};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Form {
+    /// What is printed, and what [`super::encode`] reads.
+    Plain,
+    /// For filters: decimals, `NaN` and `Infinity` are numbers.
+    Numbers,
+}
+
+pub struct Decoded {
+    pub value: Json,
+    /// Whether [`Form::Numbers`] gives the same value.
+    pub is_comparable: bool,
+}
+
+pub fn decode(message: Message<'_>, bytes: &[u8], form: Form) -> Result<Decoded, Unreadable> {
+    let Message { symbols, id } = message;
+    let mut decoder = Decoder { symbols, form, budget: Budget::of_record(bytes.len()), is_comparable: true };
+    let value = decoder.message(id, &[bytes], 0).map_err(|fault| {
+        let place = if fault.steps.is_empty() { String::new() } else { fault.place() + ": " };
+        Unreadable(format!("the data is not a valid {}: {place}{}", symbols.full_name(id), fault.why))
+    })?;
+    Ok(Decoded { value, is_comparable: decoder.is_comparable })
+}
+
+struct Decoder<'a> {
+    symbols: &'a Symbols,
+    form: Form,
+    budget: Budget,
+    is_comparable: bool,
+}
+
+/// The fields in the bytes of a message.
+#[derive(Default)]
+struct Found<'a> {
+    /// Each with the index of its member, sorted by it.
+    known: Vec<(usize, Raw<'a>)>,
+    unknown: Vec<u8>,
+}
+
+impl<'a> Found<'a> {
+    fn read(layout: &Layout, parts: &[&'a [u8]]) -> Result<Self, Fault> {
+        let mut found = Self::default();
+        // For each oneof, the member that was set last, and since which field.
+        let mut chosen = vec![(usize::MAX, 0); layout.oneofs.len()];
+        for mut rest in parts.iter().copied() {
+            while !rest.is_empty() {
+                let before = rest;
+                let (number, raw) = read_field(&mut rest)?;
+                let Some(&at) =
+                    layout.by_number.get(&number).filter(|at| !layout.members[**at].is_undefined())
+                else {
+                    found.unknown.extend(&before[..before.len() - rest.len()]);
+                    continue;
+                };
+                if let Some(oneof) = layout.members[at].oneof.filter(|oneof| chosen[*oneof].0 != at) {
+                    chosen[oneof] = (at, found.known.len());
+                }
+                found.known.push((at, raw));
+            }
+        }
+        let mut position = 0;
+        found.known.retain(|(at, _)| {
+            position += 1;
+            layout.members[*at].oneof.is_none_or(|oneof| position > chosen[oneof].1)
+        });
+        found.known.sort_by_key(|(at, _)| *at);
+        Ok(found)
+    }
+}
+
+/// A message may also have the encoding of a group: the text of a descriptor does not tell them apart.
+fn check_wire_type(kind: Type, raw: &Raw<'_>) -> Result<(), Fault> {
+    let is_message = matches!(kind, Type::Message | Type::Group)
+        && matches!(raw.wire_type, WireType::LengthDelimited | WireType::StartGroup);
+    if is_message || raw.wire_type == wire_type(kind) {
+        return Ok(());
+    }
+    Err(format!("the wire type is {}, which no {} has", raw.wire_type as u8, keyword(kind.as_str_name()))
+        .into())
+}
+
+impl Decoder<'_> {
+    fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
+        if self.budget.spend(bytes) { Ok(()) } else { Err(Budget::record_refusal().into()) }
+    }
+
+    /// A message that occurs several times is the merger of its `parts`.
+    fn message(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, Fault> {
+        let special = Special::of(self.symbols, id);
+        if special == Some(Special::Any) {
+            return self.any(id, parts, depth);
+        }
+        let members = self.members(id, parts, depth)?;
+        if let Some(special) = special {
+            return special.json(members);
+        }
+        if well_known::is_decimal(self.symbols, id) {
+            self.is_comparable = false;
+            if self.form == Form::Numbers
+                && let Some(number) = well_known::decimal_number(&members)
+            {
+                return Ok(number);
+            }
+        }
+        Ok(Json::Object(members))
+    }
+
+    fn members(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Members, Fault> {
+        let layout = self.symbols.layout(id);
+        if depth > DEPTH_MAX {
+            return Err(Fault::too_deep());
+        } else if let Some(fault) = &layout.fault {
+            return Err(fault.into());
+        }
+        self.spend(layout.members.len() + layout.oneofs.len())?;
+        let Found { known, unknown } = Found::read(layout, parts)?;
+        let (mut members, mut rest) = (Members::new(), &known[..]);
+        for (at, member) in layout.members.iter().enumerate() {
+            let (own, after) = rest.split_at(rest.iter().take_while(|(of, _)| *of == at).count());
+            rest = after;
+            if own.is_empty() && (member.has_presence || member.is_extension || member.is_undefined()) {
+                continue;
+            }
+            self.spend(VALUE_BYTES + member.json_name.len())?;
+            let raws = own.iter().map(|(_, raw)| *raw);
+            let value = match member.key {
+                Some(key) => self.map(key, member, raws, depth),
+                None if member.is_list() => self.list(member, raws, depth),
+                None => self.single(member, raws, depth),
+            };
+            members.insert(member.json_name.clone(), value.map_err(|fault| fault.in_key(&member.json_name))?);
+        }
+        if !unknown.is_empty() {
+            members.insert(UNKNOWN.to_owned(), Json::String(STANDARD.encode(unknown)));
+        }
+        Ok(members)
+    }
+
+    /// The last of the scalars, the merger of the messages, or the default value.
+    fn single<'r>(
+        &mut self,
+        member: &Member,
+        raws: impl Iterator<Item = Raw<'r>>,
+        depth: usize,
+    ) -> Result<Json, Fault> {
+        let (mut last, mut parts) = (Raw::zero(member.kind), Vec::new());
+        for raw in raws {
+            check_wire_type(member.kind, &raw)?;
+            last = raw;
+            parts.extend(member.is_message().then_some(raw.bytes));
+        }
+        match member.target {
+            Some(id) if member.is_message() => self.message(id, &parts, depth + 1),
+            Some(id) => self.enum_value(id, last),
+            None => match scalar_json(member.kind, last)? {
+                Json::String(word) if matches!(member.kind, Type::Float | Type::Double) => {
+                    self.is_comparable = false;
+                    Ok(if self.form == Form::Numbers { Json::Number(word) } else { Json::String(word) })
+                }
+                value => Ok(value),
+            },
+        }
+    }
+
+    /// A number without a name stays a number.
+    fn enum_value(&mut self, id: Id, raw: Raw<'_>) -> Result<Json, Fault> {
+        let number = (raw.bits as u32).cast_signed();
+        match self.symbols.enum_layout(id).names.get(&number) {
+            Some(_) if self.symbols.well_known_name(id) == Some("NullValue") => Ok(Json::Null),
+            Some(name) => self.spend(name.len()).map(|()| name.as_str().into()),
+            None => Ok(Json::Number(number.to_string())),
+        }
+    }
+
+    fn list<'r>(
+        &mut self,
+        member: &Member,
+        raws: impl Iterator<Item = Raw<'r>>,
+        depth: usize,
+    ) -> Result<Json, Fault> {
+        let mut items = Vec::new();
+        let mut add = |raw: Raw<'_>| {
+            self.spend(VALUE_BYTES)?;
+            let item = self.single(member, std::iter::once(raw), depth);
+            items.push(item.map_err(|fault| fault.in_item(items.len()))?);
+            Ok::<(), Fault>(())
+        };
+        for raw in raws {
+            if member.is_packable() && raw.wire_type == WireType::LengthDelimited {
+                let mut rest = raw.bytes;
+                while !rest.is_empty() {
+                    add(read_value(&mut rest, wire_type(member.kind))?)?;
+                }
+            } else {
+                add(raw)?;
+            }
+        }
+        Ok(Json::Array(items))
+    }
+
+    fn map<'r>(
+        &mut self,
+        key_kind: Type,
+        member: &Member,
+        entries: impl Iterator<Item = Raw<'r>>,
+        depth: usize,
+    ) -> Result<Json, Fault> {
+        let mut members = Members::new();
+        for entry in entries {
+            check_wire_type(Type::Message, &entry)?;
+            self.spend(VALUE_BYTES)?;
+            let (mut key, mut values, mut rest) = (Raw::zero(key_kind), Vec::new(), entry.bytes);
+            while !rest.is_empty() {
+                match read_field(&mut rest)? {
+                    (1, raw) => key = check_wire_type(key_kind, &raw).map(|()| raw)?,
+                    (2, raw) => values.push(raw),
+                    (number, _) => return Err(format!("an entry of the map has a field {number}").into()),
+                }
+            }
+            let key = match scalar_json(key_kind, key)? {
+                Json::String(text) => text,
+                other => other.to_string(),
+            };
+            let value = self.single(member, values.into_iter(), depth).map_err(|fault| fault.in_key(&key))?;
+            members.insert(key, value);
+        }
+        Ok(Json::Object(members))
+    }
+
+    fn any(&mut self, id: Id, parts: &[&[u8]], depth: usize) -> Result<Json, Fault> {
+        let Found { known, unknown } = Found::read(self.symbols.layout(id), parts)?;
+        let field = |at: usize| known.iter().rfind(|(of, _)| *of == at).map_or(&[][..], |(_, raw)| raw.bytes);
+        let is_plain = known.iter().all(|(at, raw)| *at < 2 && raw.wire_type == WireType::LengthDelimited);
+        let Some(url) = std::str::from_utf8(field(0)).ok().filter(|_| is_plain && unknown.is_empty()) else {
+            return self.members(id, parts, depth).map(Json::Object);
+        };
+        let (content, mut members) = (field(1), Members::from([(TYPE.to_owned(), url.into())]));
+        match well_known::packed_type(self.symbols, url) {
+            None if url.is_empty() && content.is_empty() => members.clear(),
+            None => drop(members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)))),
+            Some(_) if depth >= DEPTH_MAX => return Err(Fault::too_deep()),
+            Some(inner) if Special::of(self.symbols, inner).is_some() => {
+                members.insert("value".to_owned(), self.message(inner, &[content], depth + 1)?);
+            }
+            Some(inner) => members.extend(self.members(inner, &[content], depth + 1)?),
+        }
+        Ok(Json::Object(members))
+    }
+}

@@ -1,0 +1,219 @@
+//! Encodes JSON as a record.
+
+use std::collections::HashMap;
+
+use super::scalar::{base64_bytes, expected, scalar_bytes};
+use super::well_known::{self, Special};
+use super::wire::{Writer, read_field};
+use super::{DEPTH_MAX, Fault, Message, PACKED, TYPE, UNKNOWN};
+use crate::Unwritable;
+use crate::exact::{Json, Members};
+use crate::protobuf::layout::{Layout, Member};
+use crate::protobuf::symbols::{Id, Symbols};
+use crate::protobuf::tree::Type;
+
+pub fn encode(message: Message<'_>, value: &Json) -> Result<Vec<u8>, Unwritable> {
+    let bytes = Encoder { symbols: message.symbols }.message(message.id, value, 0);
+    bytes.map_err(|fault| Unwritable::new(fault.place(), fault.why))
+}
+
+#[derive(Clone, Copy)]
+struct Encoder<'a> {
+    symbols: &'a Symbols,
+}
+
+impl Encoder<'_> {
+    fn message(self, id: Id, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+        if depth > DEPTH_MAX {
+            return Err(Fault::too_deep());
+        }
+        match (Special::of(self.symbols, id), value) {
+            (Some(Special::Any), Json::Object(members)) if members.contains_key(TYPE) => {
+                self.any(members, depth)
+            }
+            (Some(Special::Struct), Json::Object(_)) => self.only_field(id, 1, value, depth),
+            (Some(Special::List), Json::Array(_)) => self.only_field(id, 1, value, depth),
+            (Some(Special::Value), _) => self.only_field(id, well_known::value_field(value)?, value, depth),
+            (_, Json::Object(members)) => self.members(id, members.iter(), depth),
+            (Some(Special::Wrapper), _) => self.only_field(id, 1, value, depth),
+            (Some(special), _) => self.members(id, special.members(value)?.iter(), depth),
+            (None, _) => {
+                Err(expected(&format!("an object for {}", self.symbols.full_name(id)), value).into())
+            }
+        }
+    }
+
+    /// A well-known type whose JSON is that of one of its fields.
+    fn only_field(self, id: Id, number: i32, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+        let (layout, mut writer) = (self.symbols.layout(id), Writer::default());
+        let at = layout.by_number.get(&number).ok_or_else(|| expected("an object", value))?;
+        self.field(&layout.members[*at], value, depth, &mut writer)?;
+        Ok(writer.0)
+    }
+
+    fn members<'v>(
+        self,
+        id: Id,
+        members: impl Iterator<Item = (&'v String, &'v Json)>,
+        depth: usize,
+    ) -> Result<Vec<u8>, Fault> {
+        let layout = self.symbols.layout(id);
+        if let Some(fault) = &layout.fault {
+            return Err(fault.into());
+        }
+        let (mut given, mut unknown) = (Vec::new(), Vec::new());
+        for (key, value) in members {
+            match layout.by_name.get(key) {
+                Some(at) if *value == Json::Null && !self.takes_null(&layout.members[*at]) => {}
+                Some(at) => given.push((*at, key, value)),
+                None if key == UNKNOWN => {
+                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?
+                }
+                None => {
+                    return Err(
+                        Fault::from(format!("{} has no such field", self.symbols.full_name(id))).in_key(key)
+                    );
+                }
+            }
+        }
+        given.sort_by_key(|(at, ..)| *at);
+        let is_missing = |at: &&usize| given.binary_search_by_key(*at, |(at, ..)| *at).is_err();
+        let mut missing = layout.required.iter().filter(is_missing).map(|at| &layout.members[*at]);
+        if let Some(member) = missing.find(|member| !member.is_undefined()) {
+            return Err(Fault::from("the field is required").in_key(&member.json_name));
+        }
+        let (mut writer, mut chosen) = (Writer::default(), HashMap::new());
+        for (index, (at, key, value)) in given.iter().enumerate() {
+            let member = &layout.members[*at];
+            let twin = given[..index].last().filter(|(before, ..)| before == at);
+            let rival =
+                member.oneof.and_then(|oneof| Some((&layout.oneofs[oneof], chosen.insert(oneof, key)?)));
+            match (twin, rival) {
+                (Some((_, other, _)), _) => Err(format!("the field is also given as {other}").into()),
+                (_, Some((oneof, other))) => Err(format!("the oneof {oneof} already has {other}").into()),
+                _ => self.field(member, value, depth, &mut writer),
+            }
+            .map_err(|fault| fault.in_key(key))?;
+        }
+        writer.0.append(&mut unknown);
+        Ok(writer.0)
+    }
+
+    /// For other fields, `null` means unset.
+    fn takes_null(self, member: &Member) -> bool {
+        let name = member.target.and_then(|id| self.symbols.well_known_name(id));
+        matches!(name, Some("Value" | "NullValue")) && !member.is_list() && member.key.is_none()
+    }
+
+    fn field(self, member: &Member, value: &Json, depth: usize, writer: &mut Writer) -> Result<(), Fault> {
+        if let Some(key_kind) = member.key {
+            for (key, value) in value.as_object().ok_or_else(|| expected("an object", value))? {
+                let entry = self.entry(key_kind, key, member, value, depth);
+                writer.bytes(member.number, entry.map_err(|fault| fault.in_key(key))?);
+            }
+        } else if member.is_list() {
+            let mut packed = Vec::new();
+            for (index, item) in
+                value.as_array().ok_or_else(|| expected("an array", value))?.iter().enumerate()
+            {
+                let mut bytes = self.single(member, item, depth).map_err(|fault| fault.in_item(index))?;
+                match member.is_packed {
+                    true => packed.append(&mut bytes),
+                    false => writer.field(member.number, member.kind, &bytes),
+                }
+            }
+            if !packed.is_empty() {
+                writer.bytes(member.number, packed);
+            }
+        } else {
+            let bytes = self.single(member, value, depth)?;
+            let is_default = match member.kind {
+                Type::String | Type::Bytes => bytes.is_empty(),
+                _ => bytes.iter().all(|byte| *byte == 0),
+            };
+            if member.has_presence || !is_default {
+                writer.field(member.number, member.kind, &bytes);
+            }
+        }
+        Ok(())
+    }
+
+    fn entry(
+        self,
+        kind: Type,
+        key: &str,
+        member: &Member,
+        value: &Json,
+        depth: usize,
+    ) -> Result<Writer, Fault> {
+        let key = key.parse().ok().filter(|_| kind == Type::Bool).map_or_else(|| key.into(), Json::Bool);
+        let mut entry = Writer::default();
+        entry.field(1, kind, &scalar_bytes(kind, &key)?);
+        entry.field(2, member.kind, &self.single(member, value, depth)?);
+        Ok(entry)
+    }
+
+    fn single(self, member: &Member, value: &Json, depth: usize) -> Result<Vec<u8>, Fault> {
+        match (member.target, value) {
+            (Some(id), _) if member.is_message() => self.message(id, value, depth + 1),
+            (Some(id), Json::Null) if self.symbols.well_known_name(id) == Some("NullValue") => Ok(vec![0]),
+            (Some(id), Json::String(name)) => {
+                let number = self.symbols.enum_layout(id).numbers.get(name);
+                let number = number
+                    .ok_or_else(|| expected(&format!("a value of {}", self.symbols.full_name(id)), value))?;
+                Ok(scalar_bytes(Type::Enum, &Json::Number(number.to_string()))?)
+            }
+            _ if member.is_undefined() => {
+                Err(format!("the type {} is not defined; add a reference to the schema", member.type_name)
+                    .into())
+            }
+            _ => Ok(scalar_bytes(member.kind, value)?),
+        }
+    }
+
+    fn any(self, members: &Members, depth: usize) -> Result<Vec<u8>, Fault> {
+        let url = &members[TYPE];
+        let url = url.as_str().ok_or_else(|| Fault::from(expected("a type URL", url)).in_key(TYPE))?;
+        let only = |key: &str| members.get(key).filter(|_| members.len() == 2);
+        let content = match (only(PACKED), well_known::packed_type(self.symbols, url)) {
+            (Some(content), _) => base64_bytes(content).map_err(|why| Fault::from(why).in_key(PACKED))?,
+            (None, None) => {
+                let url = crate::beginning(url, 200);
+                let why = format!("the schema has no type {url}; give its bytes in base64 as \"{PACKED}\"");
+                return Err(Fault::from(why).in_key(TYPE));
+            }
+            (None, Some(id)) if Special::of(self.symbols, id).is_some() => {
+                let value = only("value")
+                    .ok_or("an Any with a well-known type has the keys \"@type\" and \"value\"")?;
+                self.message(id, value, depth + 1).map_err(|fault| fault.in_key("value"))?
+            }
+            (None, Some(_)) if depth >= DEPTH_MAX => return Err(Fault::too_deep()),
+            (None, Some(id)) => {
+                self.members(id, members.iter().filter(|(key, _)| *key != TYPE), depth + 1)?
+            }
+        };
+        let mut writer = Writer::default();
+        for (number, bytes) in [(1, url.as_bytes()), (2, &content)] {
+            if !bytes.is_empty() {
+                writer.bytes(number, bytes);
+            }
+        }
+        Ok(writer.0)
+    }
+}
+
+/// They must not replace a declared field, whose value would then go unchecked.
+fn unknown_fields(layout: &Layout, value: &Json) -> Result<Vec<u8>, Fault> {
+    let bytes = base64_bytes(value)?;
+    let mut rest = &bytes[..];
+    while !rest.is_empty() {
+        let (number, _) = read_field(&mut rest)?;
+        let member = layout.by_number.get(&number).map(|at| &layout.members[*at]);
+        if let Some(member) = member.filter(|member| !member.is_undefined()) {
+            return Err(
+                format!("the field {number} is not unknown, but {} in this schema", member.name).into()
+            );
+        }
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,71 @@
+//! Converts Protobuf records to and from JSON. Names are in camel case as in Protobuf's JSON mapping, unset fields are
+//! omitted if they track presence, and 64-bit integers stay numbers, so that filters can compare them.
+//!
+//! What the mapping would lose has a form of its own: [`UNKNOWN`] and [`PACKED`] hold bytes in base64, and a well-known
+//! type whose value has no special form is an object like any other message.
+
+mod decode;
+mod encode;
+mod scalar;
+mod well_known;
+mod wire;
+
+pub use decode::{Decoded, Form, decode};
+pub use encode::encode;
+pub(super) use scalar::scalar_bytes;
+pub(super) use wire::Writer;
+
+use super::symbols::{Id, Symbols};
+
+/// The key for the fields that the schema does not declare, as they are in the record.
+const UNKNOWN: &str = "@unknown";
+/// The key for the type URL of a `google.protobuf.Any`.
+const TYPE: &str = "@type";
+/// The key for the content of a `google.protobuf.Any` whose type the schema does not declare.
+const PACKED: &str = "@value";
+
+/// The maximum nesting of messages, including those in a `google.protobuf.Any`.
+const DEPTH_MAX: usize = 128;
+
+/// One message of a schema.
+#[derive(Debug, Clone, Copy)]
+pub struct Message<'a> {
+    pub(super) symbols: &'a Symbols,
+    pub(super) id: Id,
+}
+
+/// What is wrong with a value, and where.
+struct Fault {
+    /// The path in jq syntax, from the inside out.
+    steps: Vec<String>,
+    why: String,
+}
+
+impl<T: Into<String>> From<T> for Fault {
+    fn from(why: T) -> Self {
+        Self { steps: Vec::new(), why: why.into() }
+    }
+}
+
+impl Fault {
+    fn too_deep() -> Self {
+        format!("messages are nested deeper than the limit of {DEPTH_MAX} levels").into()
+    }
+
+    fn in_key(mut self, key: &str) -> Self {
+        let is_plain = key.starts_with(|first: char| !first.is_ascii_digit())
+            && key.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let key = crate::beginning(key, 60);
+        self.steps.push(if is_plain { format!(".{key}") } else { format!(".{key:?}") });
+        self
+    }
+
+    fn in_item(mut self, index: usize) -> Self {
+        self.steps.push(format!("[{index}]"));
+        self
+    }
+
+    fn place(&self) -> String {
+        crate::beginning(&self.steps.iter().rev().map(String::as_str).collect::<String>(), 500)
+    }
+}

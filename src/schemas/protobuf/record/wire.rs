@@ -1,0 +1,113 @@
+//! The fields of an encoded message, without their meaning.
+
+use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+
+use super::{DEPTH_MAX, Fault};
+use crate::protobuf::tree::Type;
+
+/// One occurrence of a field.
+#[derive(Clone, Copy)]
+pub(super) struct Raw<'a> {
+    pub(super) wire_type: WireType,
+    /// A varint or a fixed-width number.
+    pub(super) bits: u64,
+    /// What has a length, or the fields of a group.
+    pub(super) bytes: &'a [u8],
+}
+
+impl Raw<'_> {
+    /// The default value of any type.
+    pub(super) fn zero(kind: Type) -> Self {
+        Self { wire_type: wire_type(kind), bits: 0, bytes: &[] }
+    }
+}
+
+pub(super) fn wire_type(kind: Type) -> WireType {
+    match kind {
+        Type::Double | Type::Fixed64 | Type::Sfixed64 => WireType::SixtyFourBit,
+        Type::Float | Type::Fixed32 | Type::Sfixed32 => WireType::ThirtyTwoBit,
+        Type::String | Type::Bytes | Type::Message => WireType::LengthDelimited,
+        Type::Group => WireType::StartGroup,
+        _ => WireType::Varint,
+    }
+}
+
+fn take<'a>(rest: &mut &'a [u8], length: u64) -> Result<&'a [u8], Fault> {
+    let taken = usize::try_from(length).ok().and_then(|length| rest.split_off(..length));
+    taken.ok_or_else(|| "the data ends within a field".into())
+}
+
+fn varint(rest: &mut &[u8]) -> Result<u64, Fault> {
+    decode_varint(rest).map_err(|_| "a varint is too long or has no end".into())
+}
+
+/// The next value, which is not a group.
+pub(super) fn read_value<'a>(rest: &mut &'a [u8], wire_type: WireType) -> Result<Raw<'a>, Fault> {
+    let fixed = |bytes: &[u8]| bytes.iter().rev().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
+    let (bits, bytes) = match wire_type {
+        WireType::Varint => (varint(rest)?, &[][..]),
+        WireType::SixtyFourBit => (fixed(take(rest, 8)?), &[][..]),
+        WireType::ThirtyTwoBit => (fixed(take(rest, 4)?), &[][..]),
+        WireType::LengthDelimited => {
+            let length = varint(rest)?;
+            (0, take(rest, length)?)
+        }
+        WireType::StartGroup | WireType::EndGroup => return Err("a group ends that has not begun".into()),
+    };
+    Ok(Raw { wire_type, bits, bytes })
+}
+
+/// The next field, with its number.
+pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Fault> {
+    let key =
+        |rest: &mut &[u8]| decode_key(rest).map_err(|_| Fault::from("a field has no valid number and type"));
+    let (number, wire_type) = key(rest)?;
+    if wire_type != WireType::StartGroup {
+        return Ok((number.cast_signed(), read_value(rest, wire_type)?));
+    }
+    let (body, mut open) = (*rest, vec![number]);
+    let mut length = 0;
+    while let Some(&innermost) = open.last() {
+        length = body.len() - rest.len();
+        match key(rest)? {
+            (_, WireType::StartGroup) if open.len() == DEPTH_MAX => return Err(Fault::too_deep()),
+            (inner, WireType::StartGroup) => open.push(inner),
+            (inner, WireType::EndGroup) if inner == innermost => drop(open.pop()),
+            (_, other) => drop(read_value(rest, other)?),
+        }
+    }
+    Ok((number.cast_signed(), Raw { wire_type, bits: 0, bytes: &body[..length] }))
+}
+
+/// The fields of a message that is being encoded.
+#[derive(Default)]
+pub(in crate::protobuf) struct Writer(pub(in crate::protobuf) Vec<u8>);
+
+impl Writer {
+    /// Adds a field whose encoded value is `bytes`, which for a string, message or group is its content.
+    pub(in crate::protobuf) fn field(&mut self, number: i32, kind: Type, bytes: &[u8]) {
+        encode_key(number.cast_unsigned(), wire_type(kind), &mut self.0);
+        if wire_type(kind) == WireType::LengthDelimited {
+            encode_varint(bytes.len() as u64, &mut self.0);
+        }
+        self.0.extend(bytes);
+        if kind == Type::Group {
+            encode_key(number.cast_unsigned(), WireType::EndGroup, &mut self.0);
+        }
+    }
+
+    pub(in crate::protobuf) fn bytes(&mut self, number: i32, bytes: impl AsRef<[u8]>) {
+        self.field(number, Type::Bytes, bytes.as_ref());
+    }
+
+    pub(in crate::protobuf) fn integer(&mut self, number: i32, value: impl Into<i64>) {
+        encode_key(number.cast_unsigned(), WireType::Varint, &mut self.0);
+        encode_varint(value.into().cast_unsigned(), &mut self.0);
+    }
+}
+
+impl AsRef<[u8]> for Writer {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
