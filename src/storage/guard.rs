@@ -150,6 +150,10 @@ impl Disk for GuardedDisk {
     fn is_near_open_files_limit(&self) -> bool {
         self.inner.is_near_open_files_limit()
     }
+
+    fn flushes_early(&self) -> bool {
+        self.inner.flushes_early()
+    }
 }
 
 impl DiskFile for GuardedFile {

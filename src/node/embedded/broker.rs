@@ -12,6 +12,7 @@ use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
 use klamm_server::Work;
 use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
+use rustix::net::sockopt::set_socket_send_buffer_size;
 use tokio::net::UnixStream;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -23,6 +24,8 @@ use super::preflight::unwritable_partition;
 use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
+
+const SEND_BUFFER_BYTES: usize = 1 << 20;
 
 /// A broker in this process. Dropping it shuts it down cleanly.
 pub(super) struct Broker {
@@ -109,6 +112,8 @@ impl Broker {
     pub(super) async fn connect(&mut self) -> Result<Option<UnixStream>, EmbeddedError> {
         self.wait_for(|state| !matches!(state, State::Starting)).await?;
         let (ours, theirs) = UnixStream::pair()?;
+        // The default buffer is smaller than one batch. If this fails, requests only take more thread switches.
+        let _ = set_socket_send_buffer_size(&ours, SEND_BUFFER_BYTES);
         match self.controls.send(Control::Attach(theirs.into_std()?)) {
             Ok(()) => Ok(Some(ours)),
             Err(_) => self.ended().await.map(|_| None),

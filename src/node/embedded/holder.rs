@@ -92,7 +92,7 @@ impl LockHolder {
                 None
             }
         });
-        // A command syncs everything before it exits, so its writes might as well start now.
+        // A command syncs everything before it exits, so the disk might as well work meanwhile.
         let disk = RealDisk::observed_by(on_claim, role == Role::Command);
         let node = RunningNode::start(NodeOptions { disk, ..options }).await?;
         Ok((node, Self { role, requests, releases: Vec::new() }))

@@ -18,8 +18,7 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::io::{IoSlice, IoSliceMut};
-use std::ops::{Deref, Range};
-use std::os::fd::AsRawFd as _;
+use std::ops::Deref;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -110,6 +109,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn stats(&self) -> &DiskStats;
     /// Whether so many files are open that callers should close theirs after use.
     fn is_near_open_files_limit(&self) -> bool {
+        false
+    }
+    /// Whether logs are flushed in the background while they grow, because a sync of everything is about to follow.
+    fn flushes_early(&self) -> bool {
         false
     }
 }
@@ -223,7 +226,7 @@ pub struct RealDisk {
     /// With this many open files, files are closed after use.
     files_max: usize,
     locks: Locks,
-    writes_behind: bool,
+    flushes_early: bool,
 }
 
 impl RealDisk {
@@ -233,22 +236,21 @@ impl RealDisk {
         Self::with_files_max(default_files_max())
     }
 
-    /// Like [`RealDisk::new`], and calls `on_claim` for each directory that is locked and about to be written. With
-    /// `writes_behind`, segments go to the device while they grow, which shortens the sync that ends a command.
+    /// Like [`RealDisk::new`], and calls `on_claim` for each directory that is locked and about to be written.
     #[must_use]
-    pub fn observed_by(on_claim: Arc<OnClaim>, writes_behind: bool) -> Arc<Self> {
+    pub fn observed_by(on_claim: Arc<OnClaim>, flushes_early: bool) -> Arc<Self> {
         Arc::new(Self {
             stats: Arc::default(),
             files_max: default_files_max(),
             locks: Locks::observed_by(on_claim),
-            writes_behind,
+            flushes_early,
         })
     }
 
     /// A disk that closes files after use once `files_max` are open.
     #[must_use]
     pub fn with_files_max(files_max: usize) -> Arc<Self> {
-        Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default(), writes_behind: false })
+        Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default(), flushes_early: false })
     }
 }
 
@@ -262,18 +264,6 @@ struct RealFile {
     file: Arc<fs::File>,
     kind: FileKind,
     stats: Arc<DiskStats>,
-    writes_behind: bool,
-}
-
-/// Starts the writeback of each whole mebibyte that ends within `written`, without waiting for it. A failed writeback
-/// is still reported by the next sync.
-fn start_writeback(file: &fs::File, written: Range<u64>) {
-    const STEP_BYTES: u64 = 1 << 20;
-    let [start, end] = [written.start, written.end].map(|at| (at - at % STEP_BYTES).cast_signed());
-    if start < end {
-        // SAFETY: the call takes only integers, and `file` keeps its descriptor open.
-        unsafe { libc::sync_file_range(file.as_raw_fd(), start, end - start, libc::SYNC_FILE_RANGE_WRITE) };
-    }
 }
 
 impl Drop for RealFile {
@@ -303,8 +293,7 @@ impl Disk for RealDisk {
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
         self.stats.open_files.fetch_add(1, Ordering::Relaxed);
-        let writes_behind = self.writes_behind && kind == FileKind::Log;
-        Ok(Arc::new(RealFile { file, kind, stats: Arc::clone(&self.stats), writes_behind }))
+        Ok(Arc::new(RealFile { file, kind, stats: Arc::clone(&self.stats) }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
@@ -385,6 +374,10 @@ impl Disk for RealDisk {
     fn is_near_open_files_limit(&self) -> bool {
         self.stats.open_files() >= self.files_max
     }
+
+    fn flushes_early(&self) -> bool {
+        self.flushes_early
+    }
 }
 
 impl DiskFile for RealFile {
@@ -428,9 +421,6 @@ impl DiskFile for RealFile {
             }
         }
         self.stats.of(self.kind).bytes_written.fetch_add(at - position, Ordering::Relaxed);
-        if self.writes_behind {
-            start_writeback(&self.file, position..at);
-        }
         Ok(())
     }
 

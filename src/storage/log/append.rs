@@ -362,6 +362,7 @@ impl Log {
             many = incoming.iter().map(PendingBatch::mark).collect();
             &many[..]
         };
+        let size_before = self.segments[slot].size;
         self.segments[slot].append(&self.location, pieces, marks, now_ms)?;
         self.is_modified = true;
         self.has_unstored_epochs |= std::mem::take(&mut self.has_unwritten_epoch);
@@ -374,7 +375,7 @@ impl Log {
         self.unflushed_since_ms.get_or_insert(now_ms);
         self.limit_open_files();
         let must_flush = self.is_flush_due_by_count();
-        self.needs_flush |= must_flush;
+        self.needs_flush |= must_flush || self.is_early_flush_due(size_before, self.segments[slot].size);
         Ok(Appended {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),

@@ -154,6 +154,12 @@ impl Log {
         self.log_end_offset - self.flushed_offset >= self.options.flush_messages
     }
 
+    /// Whether a segment has grown past another step. No acknowledgement waits for this flush.
+    pub(super) fn is_early_flush_due(&self, size_before: u64, size: u64) -> bool {
+        const STEP_BYTES: u64 = 1 << 20;
+        size / STEP_BYTES > size_before / STEP_BYTES && self.location.disk.flushes_early()
+    }
+
     /// Whether `flush.ms` has elapsed.
     #[must_use]
     pub fn is_flush_due(&self, now_ms: i64) -> bool {

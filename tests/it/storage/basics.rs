@@ -1,9 +1,10 @@
 //! One log: append, read, roll, stop and start.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use klamm_record::{BatchHeader, batches};
-use klamm_storage::{FileKind, ReadError, Recovered};
+use klamm_storage::{FileKind, ReadError, RealDisk, Recovered};
 use klamm_types::Offset;
 
 use super::world::{NOW, World, append, batch, batch_at, names, read_bytes, records_from, sized, values};
@@ -41,6 +42,19 @@ fn a_read_inside_a_batch_returns_the_whole_batch_and_out_of_range_says_so() {
     for requested in [-1, 5] {
         let error = log.read(Offset(requested), Offset(4), 1, true).unwrap_err();
         assert!(matches!(error, ReadError::OutOfRange { start: Offset(0), end: Offset(4), .. }), "{error}");
+    }
+}
+
+#[test]
+fn a_disk_that_flushes_early_asks_for_a_flush_per_mebibyte_and_delays_no_acknowledgement() {
+    for (flushes_early, expected) in [(true, 2), (false, 0)] {
+        let world = World::on(RealDisk::observed_by(Arc::new(|_| None), flushes_early));
+        let mut log = world.create();
+        let requests = (0..25).filter(|_| {
+            assert_eq!(append(&mut log, &sized(100_000)).must_flush_to, None);
+            log.take_flush_request()
+        });
+        assert_eq!(requests.count(), expected);
     }
 }
 
