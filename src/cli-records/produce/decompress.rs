@@ -65,6 +65,9 @@ fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
     decoded.map_err(|error| match error.kind() {
         _ if error.raw_os_error().is_some() => error,
         io::ErrorKind::UnexpectedEof => io::Error::other(format!("the {} data is truncated", format.name)),
+        _ if error.to_string().contains("too much memory") => io::Error::other(
+            "the zstd data needs a window of more than 128MiB; use 'zstdcat --long=31 FILE | klamm produce …'",
+        ),
         _ => io::Error::other(format!("cannot decompress the {} data: {error}", format.name)),
     })
 }
@@ -169,6 +172,7 @@ mod tests {
             assert!(decoded(&[&member[..], b"a line that was appended\n"].concat()).is_err());
         }
         assert!(decoded(b"\xfd7zXZ\0...").unwrap_err().contains("xzcat"));
+        assert!(decoded(b"\x28\xb5\x2f\xfd\0\xa0\0\0\0").unwrap_err().contains("--long"));
         assert!(decoded(b"BZh91AY&SY...").unwrap_err().contains("bzcat"));
     }
 }

@@ -180,12 +180,13 @@ impl Run<'_> {
         self.warn_of_carriage_returns();
         self.reporter.conclude(self.output);
         self.advise_on_size();
-        // An aborted transaction has its own report, and a signal after the last commit has no effect.
-        if self.interrupt.is_set() && self.feed.commits.is_none() {
+        // An aborted transaction has its own report.
+        if self.interrupt.ends_input() && !self.open.is_open() {
             self.reporter.report_interrupt(self.unacknowledged(), self.output);
         }
         outcome?;
         flushed?;
+        // A signal that arrived after the last commit has no effect.
         let is_committed = self.feed.commits.is_some() && !self.open.is_open();
         Ok(match (self.interrupt.is_set() && !is_committed, self.reporter.failed > 0) {
             (true, _) => Exit::Interrupted,

@@ -40,7 +40,7 @@ impl Run<'_> {
             {
                 break;
             }
-            self.returns += u64::from(counts_returns && value.is_some_and(|value| value.ends_with(b"\r")));
+            self.returns += u64::from(counts_returns && value.and_then(<[u8]>::last) == Some(&b'\r'));
             (at, count) = (end + 1, count + 1);
         }
         self.tag += count;

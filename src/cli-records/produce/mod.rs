@@ -36,7 +36,7 @@ use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Encoder, EncodingOptions, RegistryArgs};
-use klamm_client::{Acks, ClientConfig, Partitioner};
+use klamm_client::{Acks, ClientConfig, Partitioner, ProducerOptions};
 use klamm_record::Codec;
 use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
 use rate::Rate;
@@ -47,6 +47,9 @@ use crate::audit::{AuditArgs, Auditor, Side};
 
 /// The default transaction timeout, which is the brokers' default `transaction.max.timeout.ms`.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// The default `batch.size` with zstd, which compresses inputs above 256 KiB both faster and better.
+const ZSTD_BATCH_BYTES: usize = 512 << 10;
 
 /// Send records from standard input or files to a topic.
 #[derive(Debug, clap::Args)]
@@ -295,6 +298,9 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
             producer.levels.push((producer.codec, level));
         }
         producer.compression().map_err(|error| usage(format!("'--compression {given}': {error}")))?;
+    }
+    if producer.codec == Codec::Zstd && producer.batch_bytes == ProducerOptions::default().batch_bytes {
+        producer.batch_bytes = ZSTD_BATCH_BYTES;
     }
     if let Some(name) = &args.partitioner {
         producer.partitioner = name.parse().map_err(usage)?;

@@ -5,12 +5,13 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::available_parallelism;
 
 use klamm_record::{Compression, Compressor, ProducerState};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 
 use super::pool::Pool;
 use super::queue::{Batch, Content, Rules};
@@ -18,6 +19,8 @@ use super::sender::Event;
 
 /// One thread fills batches about as fast as this many compress them, and each holds a codec's tables.
 const WORKERS_MAX: usize = 16;
+/// With this many batches per worker the caller must wait. More would leave the CPU's caches before their turn.
+const BACKLOG_PER_WORKER: usize = 4;
 
 pub(super) struct CompressionStage {
     shared: Arc<Shared>,
@@ -31,6 +34,9 @@ struct Shared {
     pool: Pool,
     events: mpsc::UnboundedSender<Event>,
     state: Mutex<State>,
+    /// The length of `State::jobs`, which the caller reads for every record.
+    backlog: AtomicUsize,
+    shrunk: Notify,
 }
 
 #[derive(Default)]
@@ -60,8 +66,27 @@ impl CompressionStage {
             true => 0,
             false => available_parallelism().map_or(1, usize::from).min(WORKERS_MAX),
         };
-        let shared = Shared { compression, is_transactional, pool, events, state: Mutex::default() };
+        let shared = Shared {
+            compression,
+            is_transactional,
+            pool,
+            events,
+            state: Mutex::default(),
+            backlog: AtomicUsize::new(0),
+            shrunk: Notify::new(),
+        };
         Self { shared: Arc::new(shared), runtime: Handle::current(), workers_max }
+    }
+
+    #[inline]
+    pub(super) fn has_capacity(&self) -> bool {
+        self.shared.backlog.load(Ordering::Relaxed) <= self.workers_max * BACKLOG_PER_WORKER
+    }
+
+    pub(super) async fn wait_for_capacity(&self) {
+        while !self.has_capacity() {
+            self.shared.shrunk.notified().await;
+        }
     }
 
     pub(super) fn submit(&self, event: Event) {
@@ -71,6 +96,7 @@ impl CompressionStage {
                 let position = state.forwarded + state.ordered.len() as u64;
                 state.ordered.push_back(None);
                 state.jobs.push_back(Job { position, queue, batch });
+                self.shared.backlog.store(state.jobs.len(), Ordering::Relaxed);
                 if state.workers < self.workers_max {
                     state.workers += 1;
                     let (shared, compressor) = (Arc::clone(&self.shared), state.idle.pop());
@@ -97,7 +123,9 @@ impl Shared {
         let mut compressor = compressor.unwrap_or_else(|| Compressor::new(self.compression));
         let mut state = self.state.lock();
         while let Some(Job { position, queue, mut batch }) = state.jobs.pop_front() {
+            self.backlog.store(state.jobs.len(), Ordering::Relaxed);
             drop(state);
+            self.shrunk.notify_one();
             batch.content = self.compress(batch.content, &mut compressor);
             state = self.state.lock();
             let index = (position - state.forwarded) as usize;

@@ -282,19 +282,20 @@ impl Producer {
         self.send_begun_before(now.saturating_sub(self.options.linger));
     }
 
-    /// Whether `buffer.memory` has capacity left.
+    /// Whether `buffer.memory` has capacity left, and compression keeps up.
     #[inline]
     #[must_use]
     pub fn has_capacity(&self) -> bool {
-        self.budget.has_capacity(self.open_bytes)
+        self.budget.has_capacity(self.open_bytes) && self.events.has_capacity()
     }
 
-    /// If `buffer.memory` is exhausted, sends all open batches and waits for capacity.
+    /// Waits for capacity. If `buffer.memory` is exhausted, sends all open batches first.
     pub async fn wait_for_capacity(&mut self) {
-        if !self.has_capacity() {
+        if !self.budget.has_capacity(self.open_bytes) {
             self.send_open();
             self.budget.wait_for_capacity().await;
         }
+        self.events.wait_for_capacity().await;
     }
 
     /// Sends all open batches, and waits until every batch has been reported.
