@@ -131,7 +131,9 @@ impl PartitionReader {
     fn check_start(&mut self) {
         self.stage = Stage::Reading;
         if self.log.log_start_offset().is_ok_and(|start| self.position <= start.0) {
-            let damage = self.log.damage_at_start();
+            // Outside its log directory, a trimmed log begins before its first leader epoch, and has lost nothing.
+            let is_loss = |damage: &Damage| self.directory.salvage.is_none() || !damage.offsets.is_empty();
+            let damage = self.log.damage_at_start().map(|damage| damage.filter(is_loss));
             self.note(damage);
         }
         self.notices.extend(self.directory.unknown_high_watermark(&self.assignment.partition, &self.log));

@@ -167,7 +167,7 @@ fn a_writer_gives_a_renamed_segment_its_name_again_and_sets_a_copy_aside() {
 fn the_folder_of_a_partition_is_refused_with_the_name_of_its_directory() {
     let dir = sound();
     let before = files_of(dir.path());
-    for line in ["consume t -e", "topics list", "produce t", "topics create other"] {
+    for line in ["topics list", "produce t", "topics create other"] {
         let said = on(&dir.path().join("t-0"), line, "new\n").failed(1);
         assert!(said.contains(&format!("use '-d {}'", dir.path().display())), "{line}: {said}");
     }
