@@ -50,7 +50,7 @@ fn the_last_records_of_topics_and_partitions_are_merged_by_time() {
             ("a:0 -n 2", "498 499"),
             ("a:0 a:1 -n -2", "996 998"),
             ("a -p 2 -n 2", "997 999"),
-            ("a -n 4 --grep 77", "677 777 877 977"),
+            ("a -n 4 --grep 77$", "677 777 877 977"),
             ("a -n 3 --where .<3", "0 1 2"),
             ("a -n 3 -c 2", "997 998"),
             ("a -n +499", "498 499"),
@@ -85,9 +85,14 @@ fn a_partition_stays_in_the_order_of_its_log_whatever_its_timestamps() {
 fn history_is_merged_exactly_even_if_one_partition_is_far_ahead_of_another() {
     on_both(|target| {
         // Each partition is larger than the memory at which it is paused, and they overlap only in the middle.
-        let record = |number: i64| (number % 2, number + 1_000 * (number % 2), "x".repeat(40_000));
-        write(target, "t", "2", (0..1_200).map(record));
-        let mut expected: Vec<i64> = (0..1_200).map(|number| record(number).1).collect();
+        target.run(&["topics", "create", "t", "-p", "2", "--config", "retention.ms=-1"]).well();
+        let (value, mut expected) = ("x".repeat(100_000), Vec::new());
+        for (partition, first) in [("0", 0), ("1", 401)] {
+            let times: Vec<i64> = (first..).step_by(2).take(250).collect();
+            let lines: String = times.iter().map(|time| format!("{time} {value}\n")).collect();
+            target.produce(&["t", "-p", partition, "-f", "%T %s\\n"], lines);
+            expected.extend(times);
+        }
         expected.sort_unstable();
         let printed = words(target, "t -n +1 -f %T\\n");
         assert_eq!(printed.split(' ').map(|time| time.parse().unwrap()).collect::<Vec<i64>>(), expected);
@@ -185,11 +190,12 @@ fn the_last_records_of_kafkas_transactions_are_the_last_that_consume_prints() {
     let target = Target::dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean"));
     for topic in ["transactions", "open-transaction"] {
         for flags in [&["-f", "%o %a{transactional-bit} %x %s\\n"][..], &["--json", "--uncommitted"]] {
-            let all = target.run(&[&["consume", topic, "-e"], flags].concat()).well();
+            let all = target.run(&[&["consume", topic, "-e", "-p", "0"], flags].concat()).well();
             let all: Vec<&str> = all.lines().collect();
             for count in [1, 5, 100] {
-                let last =
-                    target.run(&[&["tail", topic, "-e", "-n", &count.to_string()], flags].concat()).well();
+                let last = target
+                    .run(&[&["tail", topic, "-e", "-p", "0", "-n", &count.to_string()], flags].concat())
+                    .well();
                 assert_eq!(
                     last.lines().collect::<Vec<_>>(),
                     all[all.len().saturating_sub(count)..],
