@@ -7,6 +7,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::partitions::{no_such_topic, parse_ranges};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
+use klamm_storage::METADATA_TOPIC;
 use klamm_types::{TopicName, TopicPartition};
 use regex::Regex;
 
@@ -73,7 +74,8 @@ impl Wanted {
 
     /// Internal topics must be named.
     fn matches(&self, topic: &TopicName) -> bool {
-        !topic.is_internal() && self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()))
+        let is_internal = topic.is_internal() || topic.as_str() == METADATA_TOPIC;
+        !is_internal && self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()))
     }
 
     /// The wanted partitions that can be read now. A missing topic is an error if the command `ends` without waiting.
@@ -174,9 +176,14 @@ mod tests {
         let wanted = parse("a:0 a:2-3 b ^c- ^_", Some("1")).unwrap();
         let included =
             |topic, number| wanted.includes(&TopicPartition::new(TopicName::new(topic).unwrap(), number));
-        for (topic, expected) in
-            [("a", &[0, 2, 3][..]), ("b", &[1]), ("c-x", &[1]), ("xc-", &[]), ("__consumer_offsets", &[])]
-        {
+        for (topic, expected) in [
+            ("a", &[0, 2, 3][..]),
+            ("b", &[1]),
+            ("c-x", &[1]),
+            ("xc-", &[]),
+            ("__consumer_offsets", &[]),
+            (METADATA_TOPIC, &[]),
+        ] {
             assert_eq!(
                 (0..5).filter(|number| included(topic, *number)).collect::<Vec<_>>(),
                 expected,

@@ -161,9 +161,9 @@ fn new_records_are_merged_within_the_window() {
         assert_eq!(tail.line(), "first");
         write(target, "t", "2", [(0, 20, "20".to_owned()), (0, 40, "40".to_owned())]);
         write(target, "t", "2", [(1, 10, "10".to_owned()), (1, 30, "30".to_owned())]);
-        // A new partition ends the window.
         let witness = target.start(&["tail", "t", "-n", "+1", "--grep", "0"]);
         assert_eq!([(); 4].map(|()| witness.line()), ["10", "20", "30", "40"]);
+        // A new partition ends the window.
         target.run(&["topics", "alter", "t", "--partitions", "3"]).well();
         assert_eq!([(); 4].map(|()| tail.line()), ["10", "20", "30", "40"], "{}", target.0);
     });
@@ -174,7 +174,7 @@ fn tail_outlasts_its_broker() {
     let mut broker = Broker::new();
     let target = broker.target.clone();
     target.produce(&["t"], "before\n");
-    let tails = [target.start(&["tail", "^t"]), Target::dir(broker.dir.path()).start(&["tail", "^t"])];
+    let tails = [target.start(&["tail", "^t"]), Target::dir(broker.dir.path()).start(&["tail", "^"])];
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "before"));
     broker.stop(Signal::SIGKILL);
     tails[0].says("; retrying");
