@@ -87,6 +87,8 @@ async fn create(cluster: &Cluster, topic: &str, brokers: usize) -> Result<(), Re
         // Another process was faster.
         ErrorCode::None | ErrorCode::TopicAlreadyExists => {
             cluster.forget_topic(topic);
+            // Brokers learn of it after the controller has responded.
+            cluster.retrying(|| cluster.topic(topic, false)).await?;
             Ok(())
         }
         code => {
