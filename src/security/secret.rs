@@ -18,10 +18,10 @@ impl Secret {
         Self(text.into())
     }
 
-    /// 32 random letters, digits, `-` and `_`.
+    /// The password for these random bytes: letters, digits, `-` and `_`.
     #[must_use]
-    pub fn random() -> Self {
-        Self(URL_SAFE_NO_PAD.encode(klamm_types::random::bytes::<PASSWORD_BYTES>()))
+    pub fn generate(random: [u8; PASSWORD_BYTES]) -> Self {
+        Self(URL_SAFE_NO_PAD.encode(random))
     }
 
     #[must_use]

@@ -366,7 +366,7 @@ fn a_transaction_marker_behind_the_last_record_is_no_lag() {
     let broker = serving();
     let lines = broker.dir().join("lines");
     std::fs::write(&lines, "a\nb\n").unwrap();
-    broker.ask(&["produce", "t", "-p", "0", "-X", "transactional.id=x", lines.to_str().unwrap()]).well();
+    broker.ask(&["produce", "t", "-p", "0", "--transactional-id", "x", lines.to_str().unwrap()]).well();
     assert_eq!(broker.ask(&["consume", "t", "-c", "2"]).well(), "a\nb\n");
     for (committed, code) in [("1", 4), ("2", 0)] {
         broker.ask(&["groups", "reset", "g", "t:0", "--to", committed, "--execute"]).well();

@@ -390,6 +390,8 @@ async fn another_users_quota_leaves_pipelined_requests_their_shared_writes() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
+    // The first batch of a segment is written alone.
+    client.produce("t", 0, batch([&b"x"[..]])).await;
     let quotas = [("producer_byte_rate", 1_000.0), ("request_percentage", 1.0)];
     set(&mut client, &[("user", Some("other"))], &quotas).await;
     set(&mut client, &[("client-id", Some("other"))], &quotas).await;
@@ -402,7 +404,7 @@ async fn another_users_quota_leaves_pipelined_requests_their_shared_writes() {
         client.send(12, &produce_request("t", 0, 1, batch([&b"x"[..]]))).await;
     }
     let before = writes();
-    for offset in 0..50 {
+    for offset in 1..=50 {
         let response = client.receive::<ProduceRequest>().await;
         assert_eq!(
             (response.responses[0].partition_responses[0].base_offset, response.throttle_time_ms),

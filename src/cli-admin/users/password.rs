@@ -11,6 +11,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::files::ClientLogin;
 use klamm_security::Secret;
+use klamm_types::random;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
 
 use super::client_files::Planned;
@@ -47,7 +48,7 @@ impl Source {
     /// `None` if the user interrupted the prompt.
     pub(super) fn read(&self, output: &mut Output) -> anyhow::Result<Option<Secret>> {
         if self.generate {
-            return Ok(Some(Secret::random()));
+            return Ok(Some(Secret::generate(random::bytes())));
         }
         let text = match &self.password_file {
             Some(path) => text_file::read(path)?,

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_security::Secret;
 use klamm_storage::disk::create_secret_file;
+use klamm_types::random;
 use thiserror::Error;
 use tracing::warn;
 
@@ -44,7 +45,7 @@ impl PasswordSecrets {
     /// For a node that shares its passwords with no other.
     #[must_use]
     pub fn random() -> Self {
-        Self { current: Secret::random(), legacy: None }
+        Self { current: Secret::generate(random::bytes()), legacy: None }
     }
 
     /// Reads the secret in `folder`. `is_shared`: this node authenticates to others with a derived password.
@@ -57,7 +58,7 @@ impl PasswordSecrets {
             (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
                 return Err(SecretError::File { path, error });
             }
-            _ if !is_shared => Secret::random(),
+            _ if !is_shared => Secret::generate(random::bytes()),
             (_, None) => return Err(SecretError::Missing(path.display().to_string())),
             (_, Some(legacy)) => {
                 warn!(
@@ -86,7 +87,7 @@ impl PasswordSecrets {
 
 /// Creates the secret at `path`, unless there is one.
 pub(super) fn create(path: &Path) -> io::Result<()> {
-    create_secret_file(path, &format!("{}\n", Secret::random().reveal()))
+    create_secret_file(path, &format!("{}\n", Secret::generate(random::bytes()).reveal()))
 }
 
 fn derive(secret: &Secret, user: &str) -> Secret {

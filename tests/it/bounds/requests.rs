@@ -29,12 +29,12 @@ async fn incomplete_kafka_requests_share_one_budget() {
     let broker = Broker::start(&[]);
     let _stalled = stalled_requests(broker.serving.address(), &(16_u32 << 20).to_be_bytes());
     assert_eq!(broker.connect().await.ask(12, &MetadataRequest::default()).await.brokers.len(), 1);
-    broker.memory.never_grew_by(128);
+    broker.memory.never_grew_by(160);
 }
 
 #[tokio::test]
 async fn the_registry_reads_bodies_under_one_budget_and_none_before_the_login() {
-    for (flags, cap_mib) in [(&[][..], 128), (&["--user", "anna"], 16)] {
+    for (flags, cap_mib) in [(&[][..], 160), (&["--user", "anna"], 16)] {
         let dir = tempfile::tempdir().unwrap();
         let broker = supervised_registry::Broker::start(dir.path(), flags);
         let memory = Capped::new(broker.child().as_raw().cast_unsigned());

@@ -131,5 +131,5 @@ async fn pushed_metrics_displace_older_ones() {
         };
         assert_eq!(name_of(client.ask(0, &push).await.error_code), "NONE");
     }
-    broker.memory.never_grew_by(96);
+    broker.memory.never_grew_by(32);
 }

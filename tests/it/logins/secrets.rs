@@ -122,7 +122,7 @@ fn users_add_and_passwd_write_client_files_that_log_in() {
         let file = berts.join(name);
         run(klamm().args(["topics", "list", "-F"]).arg(&file)).well();
         let denied = run(klamm().args(["topics", "create", "t", "-F"]).arg(&file)).failed(1);
-        assert!(denied.contains("User:bert"), "{denied}");
+        assert!(denied.contains("user bert is not authorized"), "{denied}");
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         assert!(!fs::read_to_string(&file).unwrap().contains(&first));
     }

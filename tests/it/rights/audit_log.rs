@@ -1,6 +1,7 @@
 //! `klamm serve --audit-log`: who was denied what, as JSON in a file or in a topic.
 
 use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -9,8 +10,14 @@ use crate::quorum_nodes::nodes::Nodes;
 use crate::serving::{klamm, run};
 use crate::tls::own::Server;
 
-/// Only anna may do everything.
-const USERS: [&str; 6] = ["--user", "anna", "--user", "carl", "--set", "super.users=User:anna"];
+const USERS: [&str; 2] = ["--user", "anna"];
+
+/// Adds a user without ACLs, whose files lie beside anna's.
+fn add_carl(folder: &Path) {
+    let mut command = klamm();
+    command.args(["users", "add", "carl", "--generate", "--client-files"]).arg(folder);
+    run(command.arg("-F").arg(folder.join("client.properties"))).well();
+}
 
 fn entries(text: &str) -> Vec<Value> {
     text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -22,6 +29,7 @@ fn a_file_has_a_line_for_each_request_that_was_denied() {
     let (dir, log) = (folder.path().join("data"), folder.path().join("audit.json"));
     let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
     let broker = Server::start_by(&dir, &arguments);
+    add_carl(&dir);
     let create = |user: &str| {
         let file = dir.join(format!("client{user}.properties"));
         run(klamm().args(["topics", "create", "orders", "-F"]).arg(file))
@@ -47,11 +55,14 @@ fn a_topic_has_the_decisions_of_every_node_and_none_about_its_own_records() {
     let tls = format!("--tls={}", folder.path().display());
     let own = [&tls, "--audit-log", "topic:audit", "--audit-allowed"];
     let nodes = Nodes::start_with(&[&USERS[..], &own].concat());
+    add_carl(folder.path());
     let file = |name: &str| folder.path().join(name).display().to_string();
     for node in &nodes.nodes {
         let address = format!("127.0.0.1:{}", node.client);
         let carl = file("client-carl.properties");
-        run(klamm().args(["users", "list", "-b", &address, "-F", &carl])).failed(1);
+        let list = || run(klamm().args(["users", "list", "-b", &address, "-F", &carl])).failed(1);
+        // The node may not know carl yet.
+        assert!((0..100).any(|_| !list().contains("authentication failed")));
     }
     let deadline = Instant::now() + Duration::from_secs(60);
     loop {
