@@ -218,7 +218,7 @@ fn body(args: &RegisterArgs) -> anyhow::Result<Value> {
     } else {
         text_file::read(&args.file)?
     };
-    let by_name = || match args.file.extension()?.to_str()? {
+    let by_name = || match args.file.extension()?.to_ascii_lowercase().to_str()? {
         "avsc" | "avro" => Some(Kind::Avro),
         "json" => Some(Kind::Json),
         "proto" => Some(Kind::Protobuf),
@@ -251,10 +251,15 @@ async fn register(args: &RegisterArgs, registry: &Registry, output: &mut Output)
 }
 
 async fn check(args: &RegisterArgs, registry: &Registry, output: &mut Output) -> anyhow::Result<Exit> {
-    let query = format!("verbose=true&normalize={}", args.normalize);
-    let path = format!("/compatibility/subjects/{}/versions?{query}", percent_encode(&args.subject));
-    let response = registry.request("POST", &path, Some(&body(args)?)).await?;
+    let subject = percent_encode(&args.subject);
+    let path = format!("/compatibility/subjects/{subject}/versions?normalize={}", args.normalize);
+    let body = body(args)?;
+    let response = registry.request("POST", &format!("{path}&verbose=true"), Some(&body)).await?;
     let is_compatible = response.get("is_compatible") == Some(&Value::Bool(true));
+    if !is_compatible {
+        // Only without `verbose` does a registry answer an invalid schema with an error.
+        registry.request("POST", &path, Some(&body)).await?;
+    }
     if args.json {
         output.json(&response)?;
     } else if is_compatible {

@@ -130,6 +130,7 @@ impl Api {
                 let scope = json!({ "kafka-cluster": cluster, "schema-registry-cluster": super::GROUP });
                 return Ok(json!({ "scope": { "path": [], "clusters": scope }, "id": "" }));
             }
+            "/v1/metadata/deployment" => return Ok(json!({ "attributes": [] })),
             "/v1/metadata/version" => {
                 return Ok(json!({ "version": env!("CARGO_PKG_VERSION"), "commitId": "klamm" }));
             }
@@ -169,7 +170,9 @@ impl Api {
         let incoming = Arc::clone(incoming);
         let decided = self.log.examine(move |state| state.answer(&incoming.request())).await;
         decided.unwrap_or_else(|error| {
-            Err(ApiError::new(500, format!("The request cannot be decided: {error}")))
+            // Only the schema can make a decision fail, so a client should not retry.
+            tracing::error!("cannot process a schema: {error}");
+            Err(ApiError::new(42201, format!("The schema cannot be processed: {error}")))
         })
     }
 
@@ -209,6 +212,9 @@ impl Api {
             self.log.write(&decision.records).await.map_err(failed)?;
             *read_in_term = Some(term);
         }
+        for warning in decision.warnings() {
+            tracing::warn!("{} {}: {warning}", incoming.method.name(), incoming.path);
+        }
         Ok(decision.answer)
     }
 
@@ -237,8 +243,7 @@ impl Api {
     ) -> Result<ApiRequest, ApiError> {
         let (head, body) = request.into_parts();
         let name = if head.method == hyper::Method::HEAD { "GET" } else { head.method.as_str() };
-        let method =
-            Method::of_name(name).ok_or_else(|| ApiError::new(405, "HTTP 405 Method Not Allowed"))?;
+        let method = Method::of_name(name).ok_or_else(ApiError::wrong_method)?;
         let accepted = head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or("*/*");
         if !["json", "*/*", "application/*", "text/plain"].iter().any(|known| accepted.contains(known)) {
             return Err(ApiError::new(406, "HTTP 406 Not Acceptable"));

@@ -202,7 +202,7 @@ async fn read(
                 // Copies the state only if a long decision still uses it.
                 let changing = Arc::make_mut(&mut changed);
                 let outcome = fetched.read(&mut reading, |_, record| {
-                    changing.apply(record.key.unwrap_or_default(), record.value);
+                    changing.apply(record.key.unwrap_or_default(), record.value, record.timestamp_ms);
                     Ok::<_, (i64, _)>(ControlFlow::Continue(()))
                 });
                 drop(changed);

@@ -29,7 +29,10 @@ impl Parsed {
         let pairs: Vec<_> = references.iter().map(|reference| (reference.name, reference.text)).collect();
         Ok(match kind {
             Kind::Avro => {
-                let texts: Vec<_> = references.iter().map(|reference| reference.text).collect();
+                // The name of a reference means nothing to Avro, so a schema with two names counts once.
+                let mut seen = std::collections::HashSet::new();
+                let texts: Vec<_> =
+                    references.iter().map(|it| it.text).filter(|text| seen.insert(*text)).collect();
                 Self::Avro(avro::parse::parse(text, &texts, is_new)?)
             }
             Kind::Json => Self::Json(json::Document::parse(text, &pairs, is_new)?),
@@ -58,6 +61,29 @@ impl Parsed {
             Self::Avro(document) => document.normalized(),
             Self::Json(document) => document.normalized(),
             Self::Protobuf(document) => document.normalized(),
+        }
+    }
+
+    /// The normalized text of an Avro schema with its references written out, unless that is too large.
+    pub(crate) fn written_out(&self) -> Option<String> {
+        match self {
+            Self::Avro(document) => {
+                Self::read(Kind::Avro, &document.resolved().ok()?, &[], false).ok().map(|it| it.normalized())
+            }
+            _ => None,
+        }
+    }
+
+    /// The checks that `validateFields` adds.
+    pub(crate) fn check_fields(&self) -> Result<(), Invalid> {
+        match self {
+            Self::Json(_) => match self.field_names().iter().find(|name| name.starts_with("$$")) {
+                Some(name) => {
+                    Err(Invalid::new(&format!("/properties/{name}"), "a field name cannot begin with $$"))
+                }
+                None => Ok(()),
+            },
+            _ => Ok(()),
         }
     }
 

@@ -47,7 +47,7 @@ fn references(answer: &Value) -> Value {
 
 /// Converts the body that creates an artifact to that of a registration.
 fn registration(creation: &Value) -> Result<Value, ApiError> {
-    let (version, content) = (&creation["firstVersion"]["version"], &creation["firstVersion"]["content"]);
+    let content = &creation["firstVersion"]["content"];
     let mut references = Vec::new();
     for it in content["references"].as_array().into_iter().flatten() {
         let group = it["groupId"].as_str().unwrap_or(DEFAULT_GROUP);
@@ -58,10 +58,9 @@ fn registration(creation: &Value) -> Result<Value, ApiError> {
     }
     // They come from a set, in any order.
     references.sort_by_key(|it| it["name"].to_string());
-    Ok(json!({
-        "schema": content["content"], "schemaType": creation["artifactType"], "references": references,
-        "version": version_number(version)?,
-    }))
+    Ok(
+        json!({ "schema": content["content"], "schemaType": creation["artifactType"], "references": references }),
+    )
 }
 
 impl State {
@@ -121,6 +120,10 @@ impl State {
         let body = registration(&creation)?.to_string();
         let mut decision =
             self.register(artifact.subject.full(), &Request { body: body.as_bytes(), ..*request })?;
+        let wanted = version_number(&creation["firstVersion"]["version"])?;
+        if wanted != -1 && !decision.records.is_empty() && decision.answer["version"] != wanted {
+            return Err(ApiError::invalid_schema("the version is not one more than the last one"));
+        }
         let about = json!({ "groupId": group, "artifactId": id, "artifactType": creation["artifactType"] });
         decision.answer = json!({ "artifact": about, "version": artifact.version(&decision.answer) });
         Ok(decision)

@@ -1,65 +1,102 @@
 //! Checks a new schema against the earlier versions of its subject, at the subject's compatibility level.
 
+use std::collections::{BTreeSet, HashSet};
+
 use serde_json::{Value, json};
 
-use super::register::SubmittedSchema;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
 use super::state::{State, Version};
-use super::{ApiError, Subject, contracts};
-use crate::difference::Sides;
+use super::submission::Candidate;
+use super::{ApiError, Stored, Subject, metadata};
+use crate::difference::{Difference, Sides};
 use crate::parsed::Parsed;
 
 const BACKWARD: Sides = Sides { reader: "new", writer: "old" };
 const FORWARD: Sides = Sides { reader: "old", writer: "new" };
+
+/// The field names that the metadata reserves.
+fn reserved(metadata: Option<&Value>) -> BTreeSet<&str> {
+    let list = metadata::property(metadata, "confluent:reserved").unwrap_or_default();
+    list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect()
+}
+
+/// The conflicts of a schema with reserved names. `before` is the previous version's metadata.
+fn conflicts(new: &Candidate, before: Option<&Value>) -> Vec<String> {
+    let (kept, before) = (reserved(new.schema.metadata.as_ref().or(before)), reserved(before));
+    let freed = before.difference(&kept).map(|name| {
+        Difference::new("RESERVED_FIELD_REMOVED", format!("The name '{name}' is no longer reserved"))
+    });
+    let fields: HashSet<_> = new.parsed.field_names().into_iter().collect();
+    let used = kept.iter().filter(|name| fields.contains(**name)).map(|name| {
+        Difference::new(
+            "FIELD_CONFLICTS_WITH_RESERVED_FIELD",
+            format!("The name of field '{name}' is reserved"),
+        )
+    });
+    freed.chain(used).map(|difference| difference.to_string()).collect()
+}
 
 impl State {
     /// The incompatibilities of `new` with `earlier`, which lists the newest version first.
     pub(super) fn incompatibilities(
         &self,
         subject: &Subject,
-        (new, metadata): (&Parsed, Option<&Value>),
+        new: &Candidate,
         earlier: &[(i32, &Version)],
         settings: &Settings,
-    ) -> Vec<String> {
-        let before = earlier.first().and_then(|(_, version)| version.schema.metadata.as_ref());
-        let is_validating = settings.part("validateFields") == Some(&Value::Bool(true));
-        let conflicts = if is_validating { contracts::conflicts(new, metadata, before) } else { Vec::new() };
-        let level = settings.level();
-        if !conflicts.is_empty() || !level.reads && !level.is_read {
-            return conflicts;
+    ) -> Result<Vec<String>, ApiError> {
+        let validates_fields = settings.flag("validateFields") == Some(true);
+        let mut found = Vec::new();
+        if validates_fields {
+            new.parsed.check_fields()?;
+            found = conflicts(new, earlier.first().and_then(|(_, version)| version.schema.metadata.as_ref()));
         }
         // Only schemas of the same compatibility group are compared.
-        let group = |metadata: Option<&Value>| {
-            let group = settings.compatibility_group()?;
-            metadata?.get("properties")?.get(group).cloned()
+        let is_in_group = |old: &Stored| {
+            settings.text("compatibilityGroup").is_none_or(|name| {
+                let [old, new] = [old, &new.schema].map(|it| metadata::property(it.metadata.as_ref(), name));
+                old == new
+            })
         };
-        let is_meant =
-            |(_, version): &&(i32, &Version)| group(version.schema.metadata.as_ref()) == group(metadata);
-        let count = if level.is_transitive { usize::MAX } else { 1 };
-        for (number, version) in earlier.iter().filter(is_meant).take(count) {
-            let mut found = Vec::new();
-            match self.parse(subject.context(), &version.schema, false) {
-                Ok(old) => {
-                    if level.reads {
-                        found.extend(new.differences(&old, BACKWARD).iter().map(ToString::to_string));
-                    }
-                    if level.is_read {
-                        found.extend(old.differences(new, FORWARD).iter().map(ToString::to_string));
-                    }
-                }
-                Err(error) => found.push(format!(
-                    "{{errorType:\"INVALID_SCHEMA\", description:\"The old schema cannot be read: {error}\"}}"
-                )),
-            }
-            if !found.is_empty() {
+        let level = settings.level();
+        let count = if level.is_transitive { usize::MAX } else { usize::from(level.reads || level.is_read) };
+        for (number, version) in earlier.iter().filter(|(_, it)| is_in_group(&it.schema)).take(count) {
+            let differences = self.differences(subject, &new.parsed, &version.schema, settings);
+            if !differences.is_empty() {
+                found.extend(differences.iter().map(ToString::to_string));
                 found.push(format!("{{oldSchemaVersion: {number}}}"));
                 found.push(format!("{{oldSchema: '{}'}}", version.schema.text));
-                found.push(format!("{{compatibility: '{}'}}", settings.level_name()));
-                return found;
+                break;
             }
         }
-        Vec::new()
+        if !found.is_empty() {
+            let level = settings.level_name();
+            found.push(format!("{{validateFields: '{validates_fields}', compatibility: '{level}'}}"));
+        }
+        Ok(found)
+    }
+
+    fn differences(
+        &self,
+        subject: &Subject,
+        new: &Parsed,
+        old: &Stored,
+        settings: &Settings,
+    ) -> Vec<Difference> {
+        let old = match self.parse(subject.context(), old, false) {
+            Ok(old) => old,
+            Err(error) => {
+                return vec![Difference::new(
+                    "INVALID_SCHEMA",
+                    format!("The old schema cannot be read: {error}"),
+                )];
+            }
+        };
+        let level = settings.level();
+        let pairs = [(level.reads, new, &old, BACKWARD), (level.is_read, &old, new, FORWARD)];
+        let pairs = pairs.into_iter().filter(|(is_checked, ..)| *is_checked);
+        pairs.flat_map(|(_, reader, writer, sides)| reader.differences(writer, sides)).collect()
     }
 
     /// `POST /compatibility/subjects/SUBJECT/versions[/VERSION]`.
@@ -71,26 +108,23 @@ impl State {
     ) -> Result<Decision, ApiError> {
         let subject = Subject::new(subject);
         let settings = self.settings_of(&subject);
+        let mut all = self.versions(&subject, false).rev();
         let earlier: Vec<_> = match version.map(super::read::version_number).transpose()? {
-            None => self.versions(&subject, false).rev().collect(),
-            Some(-1) => self.versions(&subject, false).next_back().into_iter().collect(),
+            None => all.collect(),
+            Some(-1) => all.take(1).collect(),
             Some(number) => {
-                let found = self.versions(&subject, false).find(|(at, _)| *at == number);
-                let is_known = self.subjects.contains_key(subject.full());
-                vec![found.ok_or_else(|| {
-                    if is_known { ApiError::no_version(number) } else { ApiError::no_subject(subject.full()) }
-                })?]
+                vec![all.find(|(at, _)| *at == number).ok_or_else(|| ApiError::no_version(number))?]
             }
         };
-        let asked = SubmittedSchema::read(request)?;
-        let is_normal = request.is_set("normalize") || settings.is_normalizing();
-        let (stored, parsed) = self.canonical(&subject, asked, is_normal, true)?;
-        let incompatibilities =
-            self.incompatibilities(&subject, (&parsed, stored.metadata.as_ref()), &earlier, &settings);
-        let mut answer = json!({ "is_compatible": incompatibilities.is_empty() });
-        if request.is_set("verbose") {
-            answer["messages"] = json!(incompatibilities);
+        let asked = Stored::of_request(&request.object()?)?;
+        let is_validated = settings.flag("validateNewSchemas") != Some(false);
+        let found = self
+            .candidate(&subject, asked, settings.normalizes(request), is_validated)
+            .and_then(|new| self.incompatibilities(&subject, &new, &earlier, &settings));
+        if !request.is_set("verbose") {
+            return Ok(json!({ "is_compatible": found?.is_empty() }).into());
         }
-        Ok(answer.into())
+        let messages = found.unwrap_or_else(|invalid| vec![invalid.message]);
+        Ok(json!({ "is_compatible": messages.is_empty(), "messages": messages }).into())
     }
 }

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::Invalid;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
     pub code: u32,
@@ -53,5 +55,20 @@ impl ApiError {
 
     pub(super) fn not_permitted(why: impl Into<String>) -> Self {
         Self::new(42205, why)
+    }
+
+    pub(super) fn no_path() -> Self {
+        Self::new(404, "HTTP 404 Not Found")
+    }
+
+    #[must_use]
+    pub fn wrong_method() -> Self {
+        Self::new(405, "HTTP 405 Method Not Allowed")
+    }
+}
+
+impl From<Invalid> for ApiError {
+    fn from(error: Invalid) -> Self {
+        Self::invalid_schema(error)
     }
 }

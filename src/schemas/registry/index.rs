@@ -17,16 +17,17 @@ pub struct SubjectIndex {
 #[derive(Debug)]
 struct Entry {
     id: i32,
-    guid: Uuid,
+    guids: Vec<Uuid>,
     is_deleted: bool,
 }
 
 impl Entry {
     fn read(value: &[u8]) -> Option<Self> {
-        let value: SchemaValue = serde_json::from_slice(value).ok()?;
-        let (id, is_deleted, guid) = (value.id, value.deleted.unwrap_or(false), value.guid());
-        let schema = value.into_schema()?;
-        Some(Self { id, guid: guid.unwrap_or_else(|| schema.guid()), is_deleted })
+        SchemaValue::read(value).map(|SchemaValue { id, is_deleted, guids, .. }| Self {
+            id,
+            guids,
+            is_deleted,
+        })
     }
 }
 
@@ -78,7 +79,10 @@ impl SubjectIndex {
         };
         let subject = format!("{topic}-{part}");
         let mut versions = self.subjects.get(&subject).into_iter().flat_map(BTreeMap::values);
-        let is_known = versions.any(|entry| id == SchemaId::Id(entry.id) || id == SchemaId::Guid(entry.guid));
+        let is_known = versions.any(|entry| match id {
+            SchemaId::Id(id) => id == entry.id,
+            SchemaId::Guid(guid) => entry.guids.contains(&guid),
+        });
         (!is_known).then(|| format!("the {part} names schema {id}, which subject {subject} does not have"))
     }
 }

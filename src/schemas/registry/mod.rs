@@ -6,17 +6,23 @@
 
 mod apicurio;
 mod compatibility;
-mod contracts;
 mod error;
 mod index;
+mod lookup;
+mod metadata;
+mod modes;
 mod names;
 mod read;
 mod records;
+mod references;
 mod register;
 mod remove;
 mod requests;
+mod rules;
 mod settings;
 mod state;
+mod stored;
+mod submission;
 #[cfg(test)]
 mod tests;
 
@@ -26,4 +32,5 @@ pub use names::Subject;
 pub use records::{Key, Record};
 pub use requests::{Decision, Method, Request};
 pub use settings::Level;
-pub use state::{Reference, State, Stored};
+pub use state::State;
+pub use stored::{Reference, Stored};

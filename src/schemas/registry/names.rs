@@ -4,6 +4,8 @@ use super::ApiError;
 
 /// Matches any context.
 const WILDCARD: &str = ":*:";
+/// The context whose configuration and mode all others inherit.
+const GLOBAL_CONTEXT: &str = ":.__GLOBAL:";
 
 /// A subject's name, with its context.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -45,7 +47,7 @@ impl Subject {
         if name.chars().any(char::is_control) || subject.short() == "__GLOBAL" {
             return Err(ApiError::new(
                 42208,
-                format!("The specified subject '{}' is not a valid.", name.escape_debug()),
+                format!("The specified subject '{}' is not valid.", name.escape_debug()),
             ));
         }
         Ok(subject)
@@ -74,6 +76,30 @@ impl Subject {
     pub fn within(&self, context: &str) -> Self {
         Self { full: format!("{context}{}", self.short()), context: context.len() }
     }
+
+    /// The key of its configuration and mode. The empty name stands for `/config` and `/mode`.
+    pub(super) fn scope(&self) -> Option<String> {
+        (!self.full.is_empty()).then(|| self.full.clone())
+    }
+
+    /// Whether its configuration and mode apply to all contexts.
+    pub(super) fn covers_all(&self) -> bool {
+        self.full.is_empty() || self.full == GLOBAL_CONTEXT
+    }
+
+    /// Whether its configuration and mode apply to `subject`.
+    pub(super) fn covers(&self, subject: &str) -> bool {
+        self.covers_all()
+            || subject == self.full
+            || self.short().is_empty() && subject.starts_with(&self.full)
+    }
+}
+
+/// The scopes whose configuration and mode apply to `subject`, widest first.
+pub(super) fn scopes(subject: &Subject) -> impl Iterator<Item = Option<String>> {
+    let names = [GLOBAL_CONTEXT, "", subject.context(), subject.full()];
+    let count = if subject.full() == GLOBAL_CONTEXT { 1 } else { names.len() };
+    names.into_iter().take(count).map(|name| Subject::new(name).scope())
 }
 
 /// A prefix that begins with `:*:` matches in any context.

@@ -1,19 +1,19 @@
 //! Read-only requests.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use serde_json::{Map, Value, json};
 
 use super::names::has_prefix;
 use super::requests::Request;
-use super::state::{IdEntry, State, Stored, Version};
-use super::{ApiError, Subject, contracts};
+use super::state::{IdEntry, State, Version};
+use super::{ApiError, Reference, Stored, Subject, metadata, rules};
 use crate::prefix::{guid_of_text, guid_text};
 
 /// A version as clients write it; -1 is the latest.
 pub(super) fn version_number(text: &str) -> Result<i32, ApiError> {
-    match text {
-        "latest" => Ok(-1),
+    match text.trim() {
+        text if text.eq_ignore_ascii_case("latest") => Ok(-1),
         text => text.parse().ok().filter(|number| *number == -1 || *number > 0).ok_or_else(|| {
             let what = "Allowed values are between [1, 2^31-1] and the string \"latest\"";
             ApiError::new(42202, format!("The specified version '{text}' is not a valid version id. {what}"))
@@ -21,21 +21,29 @@ pub(super) fn version_number(text: &str) -> Result<i32, ApiError> {
     }
 }
 
-pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
-    let mut object = Map::new();
-    let guid = guid_text(version.schema.guid);
-    for (key, part) in [
+/// A version with its subject and number.
+pub(super) struct Place<'a> {
+    pub(super) subject: Subject,
+    pub(super) number: i32,
+    pub(super) version: &'a Version,
+}
+
+/// The members of a response about a version, except those of its schema.
+fn heading(subject: &str, number: i32, version: &Version) -> Map<String, Value> {
+    let members = [
         ("subject", json!(subject)),
         ("version", json!(number)),
         ("id", json!(version.id)),
-        ("guid", json!(guid)),
-    ] {
-        object.insert(key.to_owned(), part);
-    }
+        ("guid", json!(guid_text(version.schema.guid))),
+        ("ts", json!(version.timestamp_ms)),
+        ("deleted", json!(version.is_deleted)),
+    ];
+    members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
+    let mut object = heading(subject, number, version);
     version.schema.add_to(&mut object);
-    if version.is_deleted {
-        object.insert("deleted".into(), json!(true));
-    }
     object.into()
 }
 
@@ -44,7 +52,7 @@ impl State {
     pub(super) fn list_subjects(&self, request: &Request<'_>) -> Value {
         let prefix = request.subject_prefix();
         let (with_deleted, only_deleted) = (request.is_set("deleted"), request.is_set("deletedOnly"));
-        let is_meant = |all: &std::collections::BTreeMap<i32, Version>| {
+        let is_meant = |all: &BTreeMap<i32, Version>| {
             let is_deleted = all.values().all(|version| version.is_deleted);
             if only_deleted { is_deleted } else { with_deleted || !is_deleted }
         };
@@ -59,9 +67,35 @@ impl State {
         if self.versions(&subject, with_deleted || only_deleted).next().is_none() {
             return Err(ApiError::no_subject(subject.full()));
         }
-        let all = self.versions(&subject, with_deleted || only_deleted);
-        Ok(request
-            .page(all.filter(|(_, it)| !only_deleted || it.is_deleted).map(|(number, _)| json!(number))))
+        let are_negative = request.is_set("deletedAsNegative");
+        let all = self.versions(&subject, true).filter_map(|(number, version)| match version.is_deleted {
+            true if are_negative => Some(number.wrapping_neg()),
+            true => (with_deleted || only_deleted).then_some(number),
+            false => (are_negative || !only_deleted).then_some(number),
+        });
+        Ok(request.page(all.map(Value::from)))
+    }
+
+    /// `GET /contexts`.
+    pub(super) fn list_contexts(&self, request: &Request<'_>) -> Value {
+        let prefix = request.parameter("contextPrefix").unwrap_or_default();
+        let all = std::iter::once(".").chain(self.contexts.iter().map(String::as_str));
+        request.page(all.filter(|context| context.starts_with(&prefix)).map(Value::from))
+    }
+
+    /// `GET /subjects/SUBJECT/versions/VERSION/referencedby`.
+    pub(super) fn list_referrers(
+        &self,
+        subject: &str,
+        version: &str,
+        request: &Request<'_>,
+    ) -> Result<Value, ApiError> {
+        let Place { subject, number, .. } = self.find_version(subject, version, true)?;
+        let with_deleted = request.is_set("deleted");
+        let all = self.referrers().filter(|it| it.number == number && it.subject == subject);
+        let all = all.filter(|it| self.versions_of(it.entry, with_deleted).next().is_some());
+        let ids: BTreeSet<_> = all.map(|it| (it.context, it.id)).collect();
+        Ok(request.page(ids.into_iter().map(|(_, id)| json!(id))))
     }
 
     /// Finds a version; an unqualified subject is looked up in all contexts.
@@ -69,25 +103,52 @@ impl State {
         &self,
         subject: &str,
         version: &str,
-        request: &Request<'_>,
-    ) -> Result<(Subject, i32, &Version), ApiError> {
+        with_deleted: bool,
+    ) -> Result<Place<'_>, ApiError> {
         let wanted = version_number(version)?;
-        let with_deleted = request.is_set("deleted");
         let subject = Subject::new(subject);
-        let others = self.contexts.iter().map(|context| subject.within(&format!(":{context}:")));
-        let others = others.filter(|_| subject.context().is_empty());
-        for subject in std::iter::once(subject.clone()).chain(others) {
-            let mut all = self.versions(&subject, with_deleted && wanted != -1);
-            let found =
-                if wanted == -1 { all.next_back() } else { all.find(|(number, _)| *number == wanted) };
-            if let Some((number, version)) = found {
-                return Ok((subject, number, version));
+        for subject in self.searched_subjects(&subject) {
+            let found = match wanted {
+                -1 => self.versions(&subject, false).next_back(),
+                _ => self.version(&subject, wanted).map(|version| (wanted, version)),
+            };
+            if let Some((number, version)) = found.filter(|(_, version)| with_deleted || !version.is_deleted)
+            {
+                return Ok(Place { subject, number, version });
             }
         }
         match self.versions(&subject, with_deleted).next() {
             Some(_) => Err(ApiError::no_version(wanted)),
             None => Err(ApiError::no_subject(subject.full())),
         }
+    }
+
+    pub(super) fn describe(&self, place: &Place<'_>, request: &Request<'_>) -> Result<Value, ApiError> {
+        let mut answer = heading(place.subject.full(), place.number, place.version);
+        self.add_schema(&mut answer, place.subject.context(), &place.version.schema, request)?;
+        Ok(answer.into())
+    }
+
+    /// Adds a schema of `context` to a response, as `format` and `referenceFormat` ask for it.
+    pub(super) fn add_schema(
+        &self,
+        answer: &mut Map<String, Value>,
+        context: &str,
+        schema: &Stored,
+        request: &Request<'_>,
+    ) -> Result<(), ApiError> {
+        let mut shown = schema.clone();
+        if let Some(format) = request.parameter("format").filter(|format| !format.is_empty())
+            && let Some(text) = self.parse(context, schema, false)?.formatted(&format)?
+        {
+            shown.text = text;
+        }
+        if request.parameter("referenceFormat").is_some_and(|format| format == "qualified") {
+            let qualified = |it: &Reference| self.referred(context, it).full().to_owned();
+            shown.references.iter_mut().for_each(|reference| reference.subject = qualified(reference));
+        }
+        shown.add_to(answer);
+        Ok(())
     }
 
     /// `GET /subjects/SUBJECT/versions/VERSION`.
@@ -97,10 +158,7 @@ impl State {
         version: &str,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let (subject, number, version) = self.find_version(subject, version, request)?;
-        let mut entity = entity(subject.full(), number, version);
-        entity["schema"] = self.text(subject.context(), &version.schema, request)?;
-        Ok(entity)
+        self.describe(&self.find_version(subject, version, request.is_set("deleted"))?, request)
     }
 
     /// `GET /subjects/SUBJECT/metadata?key=K&value=V`: the latest version whose metadata has these properties.
@@ -108,19 +166,16 @@ impl State {
         let subject = Subject::new(subject);
         let (keys, values) = (request.parameters("key"), request.parameters("value"));
         let has_all = |version: &Version| {
-            let properties = version.schema.metadata.as_ref().and_then(|metadata| metadata.get("properties"));
-            let has = |(key, value): (&String, &String)| {
-                properties.and_then(|all| all.get(key)).and_then(Value::as_str) == Some(value.as_str())
-            };
-            !keys.is_empty() && keys.iter().zip(&values).all(has)
+            let metadata = version.schema.metadata.as_ref();
+            let has = |(key, value): (&String, &String)| metadata::property(metadata, key) == Some(value);
+            metadata.is_some() && keys.iter().zip(&values).all(has)
         };
-        if self.versions(&subject, request.is_set("deleted")).next().is_none() {
+        let mut all = self.versions(&subject, request.is_set("deleted")).rev().peekable();
+        if all.peek().is_none() {
             return Err(ApiError::no_subject(subject.full()));
         }
-        let found =
-            self.versions(&subject, request.is_set("deleted")).rev().find(|(_, version)| has_all(version));
-        let (number, version) = found.ok_or_else(ApiError::no_schema)?;
-        Ok(entity(subject.full(), number, version))
+        let (number, version) = all.find(|(_, version)| has_all(version)).ok_or_else(ApiError::no_schema)?;
+        self.describe(&Place { subject, number, version }, request)
     }
 
     /// `GET /schemas`.
@@ -138,7 +193,7 @@ impl State {
         });
         let rule_type = request.parameter("ruleType").filter(|wanted| !wanted.is_empty());
         let all = all.filter(|entity| {
-            rule_type.as_ref().is_none_or(|wanted| contracts::has_rule_type(&entity["ruleSet"], wanted))
+            rule_type.as_ref().is_none_or(|wanted| rules::has_type(&entity["ruleSet"], wanted))
         });
         request.page(all.map(|mut entity| {
             if let Some(names) = entity["subject"].as_str().and_then(|subject| aliases.get(subject)) {
@@ -159,37 +214,25 @@ impl State {
         aliases
     }
 
-    /// The text in the format that the request asks for, where the schema has it.
-    fn text(&self, context: &str, schema: &Stored, request: &Request<'_>) -> Result<Value, ApiError> {
-        let formatted = match request.parameter("format").filter(|format| !format.is_empty()) {
-            Some(format) => self.parse(context, schema, false)?.formatted(&format)?,
-            None => None,
+    /// Finds an id at a version of the `subject` parameter, in any context unless that names one. Failing that, any
+    /// version in the parameter's context will do.
+    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(Place<'_>, &IdEntry), ApiError> {
+        let number: i32 = id.parse().map_err(|_| ApiError::no_path())?;
+        let asked = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
+        let find = |subject: &Subject, is_any: bool| {
+            let entry = self.entry(subject.context(), number)?;
+            let of = |with_deleted| self.versions_of(entry, with_deleted);
+            let (name, number, version) = if is_any {
+                of(false).chain(of(true)).next()?
+            } else {
+                let own = of(true).filter(|(name, ..)| *name == subject.full());
+                own.max_by_key(|(_, number, version)| (!version.is_deleted, *number))?
+            };
+            Some((Place { subject: Subject::new(name), number, version }, entry))
         };
-        Ok(formatted.unwrap_or_else(|| schema.text.clone()).into())
-    }
-
-    /// Finds a schema in the context of the `subject` parameter; without one, in the default context first.
-    fn by_id(&self, id: &str, request: &Request<'_>) -> Result<(i32, &IdEntry), ApiError> {
-        let missing = || ApiError::new(40403, format!("Schema {id} not found"));
-        let number: i32 = id.parse().map_err(|_| ApiError::new(404, "HTTP 404 Not Found"))?;
-        let subject = self.resolve_subject(&request.parameter("subject").unwrap_or_default(), request);
-        let of = |context: &str| self.ids.get(context).and_then(|ids| ids.by_id.get(&number));
-        let has_subject = |known: &&IdEntry| {
-            known.versions.iter().any(|(name, _)| Subject::new(name).short() == subject.short())
-        };
-        let elsewhere = || {
-            let is_open = subject.context().is_empty() && !subject.short().is_empty();
-            self.ids.keys().filter(|_| is_open).filter_map(|context| of(context)).find(has_subject)
-        };
-        let found = match of(subject.context()) {
-            Some(known)
-                if subject.short().is_empty() || !subject.context().is_empty() || has_subject(&known) =>
-            {
-                Some(known)
-            }
-            known => elsewhere().or(known),
-        };
-        found.map(|known| (number, known)).ok_or_else(missing)
+        let mut subjects = self.searched_subjects(&asked).take_while(|_| !asked.short().is_empty());
+        let found = subjects.find_map(|subject| find(&subject, false)).or_else(|| find(&asked, true));
+        found.ok_or_else(|| ApiError::new(40403, format!("Schema {id} not found")))
     }
 
     /// `GET /schemas/ids/ID` and what is below it.
@@ -199,37 +242,25 @@ impl State {
         part: Option<&str>,
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
-        let (id, known) = self.by_id(id, request)?;
-        let is_alive = |(subject, number): &&(String, i32)| {
-            let version = self.subjects.get(subject).and_then(|all| all.get(number));
-            version.is_some_and(|version| request.is_set("deleted") || !version.is_deleted)
-        };
-        let versions = || known.versions.iter().filter(is_alive);
-        let home = Subject::new(known.versions.first().map_or("", |(subject, _)| subject));
+        let (place, entry) = self.by_id(id, request)?;
+        let versions = self.versions_of(entry, request.is_set("deleted"));
         match part {
             None => {
-                let mut answer = Map::new();
-                known.schema.add_to(&mut answer);
-                answer.insert("schema".into(), self.text(home.context(), &known.schema, request)?);
-                answer.insert("guid".into(), json!(guid_text(known.schema.guid)));
+                let mut answer = self.describe(&place, request)?;
+                answer.as_object_mut().map(|answer| answer.shift_remove("id"));
                 if request.is_set("fetchMaxId") {
-                    let last =
-                        self.ids.values().filter(|ids| ids.by_id.contains_key(&id)).map(|ids| ids.last).max();
-                    answer.insert("maxId".into(), json!(last));
+                    answer["maxId"] = json!(self.ids.get(place.subject.context()).map(|ids| ids.last));
                 }
-                Ok(answer.into())
+                Ok(answer)
             }
-            Some("schema") => self.text(home.context(), &known.schema, request),
+            Some("schema") => Ok(self.describe(&place, request)?["schema"].take()),
             Some("subjects") => {
-                let names: std::collections::BTreeSet<_> = versions().map(|(subject, _)| subject).collect();
-                Ok(request.page(names.into_iter().map(|subject| json!(subject))))
+                let names: BTreeSet<_> = versions.map(|(subject, ..)| subject).collect();
+                Ok(request.page(names.into_iter().map(Value::from)))
             }
-            Some("versions") => {
-                let one =
-                    |(subject, version): &(String, i32)| json!({ "subject": subject, "version": version });
-                Ok(request.page(versions().map(one)))
-            }
-            Some(_) => Err(ApiError::new(404, "HTTP 404 Not Found")),
+            Some("versions") => Ok(request
+                .page(versions.map(|(subject, number, _)| json!({ "subject": subject, "version": number })))),
+            Some(_) => Err(ApiError::no_path()),
         }
     }
 
@@ -241,30 +272,30 @@ impl State {
         request: &Request<'_>,
     ) -> Result<Value, ApiError> {
         let wanted = guid_of_text(guid);
-        let found: Vec<_> = self
-            .ids
-            .iter()
-            .filter_map(|(context, ids)| Some((context, *ids.by_guid.get(&wanted?)?)))
-            .collect();
-        let &(context, id) =
+        let found =
+            self.ids.iter().filter_map(|(context, ids)| Some((context, ids.with_guid(wanted?).next()?)));
+        let found: Vec<_> = found.collect();
+        let &(context, (_, entry)) =
             found.first().ok_or_else(|| ApiError::new(40403, format!("Schema {guid} not found")))?;
         match part {
             None => {
-                let mut answer = Map::new();
-                if let Some(schema) = self.schema(context, id) {
-                    schema.add_to(&mut answer);
-                    answer.insert("schema".into(), self.text(context, schema, request)?);
+                let mut answer = Map::from_iter([("guid".to_owned(), json!(guid))]);
+                self.add_schema(&mut answer, context, &entry.schema, request)?;
+                let mut versions = self.versions_of(entry, false).chain(self.versions_of(entry, true));
+                if let Some((_, _, version)) = versions.next() {
+                    answer.insert("ts".into(), json!(version.timestamp_ms));
+                    answer.insert("deleted".into(), json!(version.is_deleted));
                 }
-                answer.insert("guid".into(), json!(guid));
                 Ok(answer.into())
             }
             Some("ids") => {
-                let context = |context: &str| {
-                    if context.is_empty() { ".".to_owned() } else { context.trim_matches(':').to_owned() }
-                };
-                Ok(found.iter().map(|(name, id)| json!({ "context": context(name), "id": id })).collect())
+                let ids = found.iter().map(|(context, (id, _))| {
+                    let context = if context.is_empty() { "." } else { context.trim_matches(':') };
+                    json!({ "context": context, "id": id })
+                });
+                Ok(ids.collect())
             }
-            Some(_) => Err(ApiError::new(404, "HTTP 404 Not Found")),
+            Some(_) => Err(ApiError::no_path()),
         }
     }
 }

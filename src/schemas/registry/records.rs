@@ -9,6 +9,9 @@
 //! {"keytype":"CONTEXT","tenant":"default","context":C,"magic":0}
 //! {"keytype":"NOOP","magic":0}                                finds the end of the log
 //! ```
+//!
+//! klamm adds two members to a schema, which Confluent's registry ignores: `guid`, and `formerGuids` if clients were
+//! given others.
 
 use std::borrow::Cow;
 
@@ -16,11 +19,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_types::Uuid;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
+use super::state::SchemaEntry;
 use super::{Reference, Stored, Subject};
 use crate::Kind;
-use crate::prefix::guid_of_text;
+use crate::prefix::{guid_of_text, guid_text};
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Key {
@@ -40,6 +44,12 @@ pub struct Record {
     pub value: Option<Value>,
 }
 
+impl Record {
+    pub(super) fn version_tombstone(subject: &str, version: i32) -> Self {
+        Self { key: Key::Schema { subject: subject.to_owned(), version }, value: None }
+    }
+}
+
 #[derive(Deserialize)]
 struct KeyFields<'a> {
     #[serde(borrow)]
@@ -49,12 +59,12 @@ struct KeyFields<'a> {
     context: Option<String>,
 }
 
-/// The value of a SCHEMA record. Startup reads all of them, so no JSON tree is built.
+/// Startup reads all SCHEMA records, so no JSON tree is built.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct SchemaValue {
-    pub(super) id: i32,
-    pub(super) deleted: Option<bool>,
+struct SchemaFields {
+    id: i32,
+    deleted: Option<bool>,
     schema: String,
     schema_type: Option<String>,
     references: Option<Vec<Value>>,
@@ -62,25 +72,67 @@ pub(super) struct SchemaValue {
     rule_set: Option<Value>,
     guid: Option<String>,
     md5: Option<String>,
+    former_guids: Option<Vec<String>>,
+}
+
+/// The value of a SCHEMA record.
+pub(super) struct SchemaValue {
+    pub(super) id: i32,
+    pub(super) is_deleted: bool,
+    pub(super) schema: SchemaEntry,
+    /// All GUIDs by which record headers may name the schema.
+    pub(super) guids: Vec<Uuid>,
 }
 
 impl SchemaValue {
-    /// The GUID that the record's writer assigned, by which record headers name the schema.
-    pub(super) fn guid(&self) -> Option<Uuid> {
-        let of_md5 = || Some(Uuid(STANDARD.decode(self.md5.as_ref()?).ok()?.try_into().ok()?));
-        self.guid.as_deref().and_then(guid_of_text).or_else(of_md5)
+    /// `None` if it is malformed, or of a schema type that the registry does not know.
+    pub(super) fn read(value: &[u8]) -> Option<Self> {
+        let fields: SchemaFields = serde_json::from_slice(value).ok()?;
+        let of_md5 = || Some(Uuid(STANDARD.decode(fields.md5.as_ref()?).ok()?.try_into().ok()?));
+        let given = fields.guid.as_deref().and_then(guid_of_text).or_else(of_md5);
+        let stored = Stored {
+            kind: fields.schema_type.as_deref().map_or(Some(Kind::Avro), Kind::of_name)?,
+            text: fields.schema,
+            references: fields.references.iter().flatten().filter_map(Reference::read).collect(),
+            metadata: fields.metadata,
+            rule_set: fields.rule_set,
+        };
+        let is_legacy = fields.guid.is_none();
+        let has_contract = stored.metadata.is_some() || stored.rule_set.is_some();
+        let legacy = (is_legacy && has_contract).then(|| stored.legacy_guid());
+        let computed = SchemaEntry::new(stored.with_canonical_contract());
+        let former = fields.former_guids.iter().flatten().filter_map(|text| guid_of_text(text));
+        let other = given.filter(|given| *given != computed.guid);
+        let guids = std::iter::once(computed.guid).chain(other).chain(legacy).chain(former).collect();
+        let schema = SchemaEntry { guid: given.unwrap_or(computed.guid), is_legacy, ..computed };
+        Some(Self { id: fields.id, is_deleted: fields.deleted.unwrap_or(false), schema, guids })
     }
+}
 
-    /// `None` for a kind that the registry does not know.
-    pub(super) fn into_schema(self) -> Option<Stored> {
-        Some(Stored {
-            kind: self.schema_type.as_deref().map_or(Some(Kind::Avro), Kind::of_name)?,
-            text: self.schema,
-            references: self.references.iter().flatten().filter_map(Reference::read).collect(),
-            metadata: self.metadata,
-            rule_set: self.rule_set,
-        })
+/// Each record of an id has all its GUIDs, because compaction may remove the others.
+pub(super) fn schema_record(
+    (subject, version): (&str, i32),
+    id: i32,
+    (schema, former_guids): (&SchemaEntry, &[Uuid]),
+    is_deleted: bool,
+) -> Record {
+    let mut value = Map::new();
+    for (key, part) in [("subject", json!(subject)), ("version", json!(version)), ("id", json!(id))] {
+        value.insert(key.to_owned(), part);
     }
+    // Without a GUID, the record remains one of a legacy schema.
+    if !schema.is_legacy || schema.guid != schema.stored.guid() {
+        value.insert("guid".into(), json!(guid_text(schema.guid)));
+    }
+    if !former_guids.is_empty() {
+        value.insert("formerGuids".into(), former_guids.iter().map(|guid| guid_text(*guid)).collect());
+    }
+    schema.add_to(&mut value);
+    if schema.kind == Kind::Avro {
+        value.shift_remove("schemaType");
+    }
+    value.insert("deleted".into(), json!(is_deleted));
+    Record { key: Key::Schema { subject: subject.to_owned(), version }, value: Some(value.into()) }
 }
 
 impl Key {

@@ -1,286 +1,256 @@
-//! Registration and lookup of schemas.
+//! Registration: whether a schema becomes a new version of a subject, and with which id.
 
-use klamm_types::Uuid;
 use serde_json::{Map, Value, json};
 
+use super::lookup::Search;
+use super::records::schema_record;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
-use super::state::{Reference, SchemaEntry, State, Stored, Version};
-use super::{ApiError, Key, Record, Subject};
-use crate::Kind;
-use crate::parsed::Parsed;
+use super::state::{SchemaEntry, State, Version};
+use super::stored::integer;
+use super::submission::{Candidate, Wanted};
+use super::{ApiError, Key, Record, Stored, Subject, metadata};
 use crate::prefix::guid_text;
 
-/// A schema as a client sends it.
-pub(super) struct SubmittedSchema {
-    schema: Stored,
+/// What a client asks to register.
+pub(super) struct Registration {
+    pub(super) schema: Stored,
     /// Set when a schema is imported from another registry.
-    id: Option<i32>,
-    version: Option<i32>,
+    pub(super) id: Option<i32>,
+    pub(super) version: Wanted,
+    /// Whether the registry has changed the text, so that no version can have it as it was sent.
+    pub(super) is_edited: bool,
 }
 
-impl SubmittedSchema {
-    pub(super) fn read(request: &Request<'_>) -> Result<Self, ApiError> {
-        let body = request.object()?;
-        let text = |key: &str| body.get(key).and_then(Value::as_str);
-        for (key, what) in [("schema", "a string"), ("schemaType", "a string"), ("references", "a list")] {
-            let is_such = |value: &Value| {
-                value.is_null() || if what == "a list" { value.is_array() } else { value.is_string() }
-            };
-            if !body.get(key).is_none_or(is_such) {
-                return Err(ApiError::invalid_schema(format_args!("{key:?} must be {what}")));
-            }
-        }
-        let number = |key: &str| {
-            let number = body.get(key).and_then(Value::as_i64).filter(|number| *number > 0)?;
-            i32::try_from(number).ok()
-        };
-        let kind = match text("schemaType") {
-            None | Some("") => Kind::Avro,
-            Some(name) => Kind::of_name(name)
-                .ok_or_else(|| ApiError::invalid_schema(format_args!("there is no schema type {name:?}")))?,
-        };
-        let references = body.get("references").and_then(Value::as_array).into_iter().flatten();
-        let read = |value: &Value| {
-            let what = "a reference has a name, a subject and a version";
-            Reference::read(value).ok_or_else(|| ApiError::invalid_schema(what))
-        };
-        let part = |key: &str| body.get(key).filter(|part| !part.is_null()).cloned();
-        body.get("ruleSet").map(super::contracts::check_rules).transpose()?;
-        Ok(Self {
-            schema: Stored {
-                kind,
-                text: text("schema").unwrap_or_default().to_owned(),
-                references: references.map(read).collect::<Result<_, _>>()?,
-                metadata: part("metadata"),
-                rule_set: part("ruleSet"),
-            },
-            id: number("id"),
-            version: number("version"),
-        })
-    }
+/// The subject of a registration, with all that decides it.
+struct Target<'a> {
+    state: &'a State,
+    subject: &'a Subject,
+    settings: Settings,
+    is_import: bool,
+    /// The versions that are not deleted, newest first.
+    earlier: Vec<(i32, &'a Version)>,
+    request: &'a Request<'a>,
 }
 
 impl State {
-    /// The schema in the form in which it is stored.
-    pub(super) fn canonical(
-        &self,
-        subject: &Subject,
-        asked: SubmittedSchema,
-        is_normal: bool,
-        is_new: bool,
-    ) -> Result<(Stored, Parsed), ApiError> {
-        let mut schema = asked.schema;
-        if schema.text.trim().is_empty() {
-            return Err(ApiError::new(42201, "Empty schema"));
-        }
-        for reference in schema.references.iter_mut().filter(|reference| reference.version == -1) {
-            let newest = self.versions(&self.referred(subject.context(), reference), false).next_back();
-            reference.version = newest.map_or(-1, |(number, _)| number);
-        }
-        let parsed = self.parse(subject.context(), &schema, is_new)?;
-        schema.text = if is_normal { parsed.normalized() } else { parsed.canonical() };
-        if is_normal {
-            schema.references.sort_by(|one, other| one.name.cmp(&other.name));
-            schema.references.dedup();
-        }
-        Ok((schema, parsed))
-    }
-
-    fn known_id(&self, subject: &Subject, schema: &Stored) -> Option<i32> {
-        let guid = schema.guid();
-        let versions = || self.versions(subject, true).rev().map(|(_, version)| version);
-        let anywhere = self.ids.get(subject.context())?.by_guid.get(&guid).copied();
-        if versions().any(|version| Some(version.id) == anywhere) {
-            return anywhere;
-        }
-        let is_same = |version: &&Version| self.canonical_guid(subject, &version.schema) == Some(guid);
-        versions().find(is_same).map(|version| version.id).or(anywhere)
-    }
-
-    /// The GUID that a schema would have, had this registry written it.
-    fn canonical_guid(&self, subject: &Subject, schema: &SchemaEntry) -> Option<Uuid> {
-        *schema.canonical_guid.get_or_init(|| {
-            let text = self.parse(subject.context(), schema, false).ok()?.canonical();
-            Some(Stored { text, ..Stored::clone(schema) }.guid())
-        })
-    }
-
-    fn is_normal(&self, subject: &Subject, request: &Request<'_>) -> bool {
-        request.is_set("normalize") || self.settings_of(subject).is_normalizing()
-    }
-
-    /// `POST /subjects/SUBJECT`: the version that has the schema.
-    pub(super) fn look_up(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
-        let subject = Subject::new(subject);
-        let with_deleted = request.is_set("deleted");
-        if self.versions(&subject, with_deleted).next().is_none() {
-            return Err(ApiError::no_subject(subject.full()));
-        }
-        let asked = SubmittedSchema::read(request)?;
-        let (schema, _) = self.canonical(&subject, asked, self.is_normal(&subject, request), false)?;
-        let id = self.known_id(&subject, &schema).ok_or_else(ApiError::no_schema)?;
-        let found = self.versions(&subject, with_deleted).rev().find(|(_, version)| version.id == id);
-        let (number, version) = found.ok_or_else(ApiError::no_schema)?;
-        Ok(super::read::entity(subject.full(), number, version).into())
-    }
-
     /// `POST /subjects/SUBJECT/versions`.
     pub(super) fn register(&self, subject: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
         let subject = Subject::valid(subject)?;
-        let mut asked = SubmittedSchema::read(request)?;
-        let mode = self.mode_of(&subject);
-        let name = subject.full();
-        let refused = |what: &str| ApiError::not_permitted(format!("Subject {name} is {what} mode"));
-        match asked.id {
-            _ if mode.is_read_only() => return Err(refused("in read-only")),
-            Some(_) if !mode.is_import() => return Err(refused("not in import")),
-            None if mode.is_import() => return Err(refused("not in read-write")),
-            _ => {}
+        let body = request.object()?;
+        let is_import = self.mode_of(&subject).is_import();
+        let mut asked = Registration {
+            schema: Stored::of_request(&body)?,
+            // Some clients send 0 for no id.
+            id: body.get("id").and_then(integer).filter(|id| *id > 0 || *id == 0 && is_import),
+            version: Wanted::read(body.get("version")),
+            is_edited: false,
+        };
+        if let Some(before) = self.latest_schema(&subject).filter(|_| asked.schema.is_empty() && !is_import) {
+            let Stored { kind, text, references, .. } = before.clone();
+            asked.schema = Stored { kind, text, references, ..asked.schema };
+            asked.is_edited = true;
         }
-        let settings = self.settings_of(&subject);
-        let earlier: Vec<_> = self.versions(&subject, false).rev().collect();
-        if !mode.is_import() {
-            complete(&mut asked.schema, earlier.first().map(|(_, version)| *version), &settings);
-        }
-        let (id, number) = (asked.id, asked.version);
-        let is_normal = self.is_normal(&subject, request);
-        let (schema, parsed) = self.canonical(&subject, asked, is_normal, id.is_none())?;
-        let known = self.known_id(&subject, &schema).filter(|known| id.is_none_or(|id| id == *known));
-        if let Some((number, version)) = earlier.iter().find(|(_, version)| Some(version.id) == known) {
-            return Ok(answer(*number, version.id, version.schema.guid).into());
-        }
-        if !mode.is_import() {
-            let incompatibilities =
-                self.incompatibilities(&subject, (&parsed, schema.metadata.as_ref()), &earlier, &settings);
-            if !incompatibilities.is_empty() {
-                return Err(ApiError::new(
-                    409,
-                    format!(
-                        "Schema being registered is incompatible with an earlier schema for subject \"{name}\", details: [{}]",
-                        incompatibilities.join(", ")
-                    ),
-                ));
+        self.add_version(&subject, asked, request)
+    }
+
+    pub(super) fn add_version(
+        &self,
+        subject: &Subject,
+        asked: Registration,
+        request: &Request<'_>,
+    ) -> Result<Decision, ApiError> {
+        let target = Target {
+            state: self,
+            subject,
+            settings: self.settings_of(subject),
+            is_import: self.mode_of(subject).is_import(),
+            earlier: self.versions(subject, false).rev().collect(),
+            request,
+        };
+        target.decide(&asked)
+    }
+}
+
+impl<'a> Target<'a> {
+    fn decide(&self, asked: &Registration) -> Result<Decision, ApiError> {
+        let is_normalized = self.settings.normalizes(self.request);
+        let read = |is_new| self.state.candidate(self.subject, asked.schema.clone(), is_normalized, is_new);
+        let is_validated = asked.id.is_none() && self.settings.flag("validateNewSchemas") != Some(false);
+        // A schema that the subject has is found in any mode, and even if it would be rejected as a new one.
+        let (mut candidate, refusal) = match (self.check_mode(asked.id), read(is_validated)) {
+            (mode, Ok(candidate)) => (candidate, mode.err()),
+            (mode, Err(invalid)) => {
+                let refusal = mode.err().unwrap_or(invalid);
+                let is_worth_reading = is_validated && !self.earlier.is_empty();
+                match is_worth_reading.then(|| read(false)) {
+                    Some(Ok(candidate)) => (candidate, Some(refusal)),
+                    _ => return Err(refusal),
+                }
             }
-        }
-        let last = self.subjects.get(name).and_then(|versions| versions.keys().next_back()).copied();
-        let next = after(last.unwrap_or(0), "version")?;
-        let number = match number {
-            Some(number) if mode.is_import() || number == next => number,
-            Some(_) => return Err(ApiError::invalid_schema("the version is not one more than the last one")),
-            None => next,
         };
-        let id = match (known, id) {
-            (Some(id), _) => id,
-            (None, Some(id)) => self.check_id(&subject, id, &schema)?,
-            (None, None) => after(self.ids.get(subject.context()).map_or(0, |ids| ids.last), "id")?,
-        };
-        if let Some((_, other)) = earlier.iter().find(|(at, other)| *at == number && other.id != id) {
-            let what =
-                format!("Version {number} of subject {name} has id {}, not {id}; delete it first", other.id);
-            return Err(ApiError::new(42207, what));
+        let is_as_sent = !asked.is_edited && (self.is_import || !self.settings.has_defaults_or_overrides());
+        let mut found = if is_as_sent { self.existing(asked, &candidate) } else { None };
+        if found.is_none() && !self.is_import {
+            self.complete(&mut candidate.schema, asked.version)?;
+            found = self.existing(asked, &candidate);
         }
+        match (found, refusal) {
+            (Some((number, version)), _) => Ok(self.answer(number, version.id, &version.schema)?.into()),
+            (None, Some(refusal)) => Err(refusal),
+            (None, None) => self.create(asked, candidate),
+        }
+    }
+
+    fn check_mode(&self, id: Option<i32>) -> Result<(), ApiError> {
+        self.state.check_writable(self.subject)?;
+        let needed = match id {
+            Some(_) if !self.is_import => "import",
+            None if self.is_import => "read-write",
+            _ => return Ok(()),
+        };
+        Err(ApiError::not_permitted(format!("Subject {} is not in {needed} mode", self.subject.full())))
+    }
+
+    fn next_number(&self) -> Result<i32, ApiError> {
+        after(self.state.versions(self.subject, true).next_back().map_or(0, |(last, _)| last), "version")
+    }
+
+    fn complete(&self, schema: &mut Stored, wanted: Wanted) -> Result<(), ApiError> {
+        schema.complete(self.state.latest_schema(self.subject), &self.settings);
+        let next = self.next_number();
+        let is_versioned = match wanted {
+            Wanted::Any => metadata::version(schema.metadata.as_ref()).is_some(),
+            Wanted::Latest => true,
+            Wanted::Number(number) => next == Ok(number),
+        };
+        if is_versioned {
+            schema.metadata = Some(metadata::with_version(schema.metadata.take(), next?));
+        }
+        Ok(())
+    }
+
+    /// The version that makes the registration unnecessary.
+    fn existing(&self, asked: &Registration, candidate: &Candidate) -> Option<(i32, &'a Version)> {
+        let search = Search::new(self.state, self.subject, candidate);
+        let considered = if asked.version == Wanted::Latest { 1 } else { usize::MAX };
+        let versions = self.earlier.iter().take(considered).copied();
+        let mut versions: Vec<_> = versions.filter(|(_, it)| asked.id.is_none_or(|id| id == it.id)).collect();
+        let Wanted::Number(wanted) = asked.version else { return search.among(&versions) };
+        versions.retain(|(number, version)| search.matches(*number, version));
+        match versions[..] {
+            _ if asked.id.is_some() => versions.into_iter().find(|(number, _)| *number == wanted),
+            // The request is a repetition, unless it asks for a further version.
+            [only] if self.next_number() != Ok(wanted) => Some(only),
+            _ => None,
+        }
+    }
+
+    fn create(&self, asked: &Registration, candidate: Candidate) -> Result<Decision, ApiError> {
+        let (state, subject) = (self.state, self.subject);
+        let number = match asked.version {
+            Wanted::Number(number) if self.is_import => number,
+            Wanted::Number(number) if self.next_number() != Ok(number) => {
+                return Err(ApiError::invalid_schema("the version is not one more than the last one"));
+            }
+            _ => self.next_number()?,
+        };
+        if !self.is_import {
+            self.check_compatible(&candidate)?;
+        }
+        state.check_not_shadowing(subject)?;
+        let id = self.id_for(asked.id, &candidate)?;
+        self.check_replaceable(number, id)?;
         // An id keeps the text with which it was first registered.
-        let kept = self.schema(subject.context(), id).filter(|_| known.is_some());
-        let (schema, guid) = kept.map_or((&schema, schema.guid()), |kept| (kept, kept.guid));
-        Ok(Decision {
-            answer: answer(number, id, guid),
-            records: self.records(&subject, (number, id), schema),
-        })
+        let (new, known) = (SchemaEntry::new(candidate.schema), state.entry(subject.context(), id));
+        let (schema, former_guids) = known.map_or((&new, &[][..]), |it| (&*it.schema, &it.former_guids[..]));
+        let mut records: Vec<_> = self.context_record().into_iter().collect();
+        records.push(schema_record((subject.full(), number), id, (schema, former_guids), false));
+        records.extend(self.tombstones(number, id));
+        Ok(Decision { answer: self.answer(number, id, schema)?, records })
+    }
+
+    fn check_compatible(&self, candidate: &Candidate) -> Result<(), ApiError> {
+        let found = self.state.incompatibilities(self.subject, candidate, &self.earlier, &self.settings)?;
+        if found.is_empty() {
+            return Ok(());
+        }
+        let (name, details) = (self.subject.full(), found.join(", "));
+        let what = "Schema being registered is incompatible with an earlier schema";
+        Err(ApiError::new(409, format!("{what} for subject \"{name}\", details: [{details}]")))
     }
 
     /// An id can never be reassigned to another schema.
-    fn check_id(&self, subject: &Subject, id: i32, schema: &Stored) -> Result<i32, ApiError> {
-        match self.schema(subject.context(), id) {
-            Some(other) if other.text != schema.text => {
-                Err(ApiError::not_permitted(format!("Overwrite new schema with id {id} is not permitted.")))
+    fn id_for(&self, imported: Option<i32>, candidate: &Candidate) -> Result<i32, ApiError> {
+        let search = Search::new(self.state, self.subject, candidate);
+        let Some(ids) = self.state.ids.get(self.subject.context()) else { return Ok(imported.unwrap_or(1)) };
+        if let Some(id) = imported {
+            if ids.by_id.get(&id).is_some_and(|other| !search.is_stored_as(&other.schema)) {
+                return Err(ApiError::not_permitted(format!(
+                    "Overwrite new schema with id {id} is not permitted."
+                )));
             }
-            _ => Ok(id),
+            return Ok(id);
+        }
+        let same =
+            ids.with_guid(candidate.schema.guid()).find(|(_, it)| it.schema.is_same(&candidate.schema));
+        let deleted = || {
+            let mut all = self.state.versions(self.subject, true).rev().map(|(_, version)| version);
+            all.find(|it| it.is_deleted && it.schema.is_legacy && search.is_stored_as(&it.schema))
+        };
+        same.map(|(id, _)| id).or_else(|| Some(deleted()?.id)).map_or_else(|| after(ids.last, "id"), Ok)
+    }
+
+    /// An import may replace only a deleted version that nothing refers to.
+    fn check_replaceable(&self, number: i32, id: i32) -> Result<(), ApiError> {
+        let name = self.subject.full();
+        match self.state.version(self.subject, number).filter(|other| other.id != id) {
+            None => Ok(()),
+            Some(other) if other.is_deleted => {
+                self.state.check_unreferenced(true, |subject, at| (subject, at) == (name, number))
+            }
+            Some(other) => {
+                let what = format!(
+                    "Version {number} of subject {name} has id {}, not {id}; delete it first",
+                    other.id
+                );
+                Err(ApiError::new(42207, what))
+            }
         }
     }
 
-    fn records(&self, subject: &Subject, (number, id): (i32, i32), schema: &Stored) -> Vec<Record> {
-        let mut records = Vec::new();
-        let context = subject.context().trim_matches(':');
-        if !context.is_empty() && !self.contexts.contains(context) {
-            let value = json!({ "tenant": "default", "context": context });
-            records.push(Record { key: Key::Context(context.to_owned()), value: Some(value) });
+    fn context_record(&self) -> Option<Record> {
+        let context = self.subject.context().trim_matches(':');
+        (!context.is_empty() && !self.state.contexts.contains(context)).then(|| Record {
+            key: Key::Context(context.to_owned()),
+            value: Some(json!({ "tenant": "default", "context": context })),
+        })
+    }
+
+    /// The id is in use again, so the deleted versions that kept it readable go, unless a schema refers to them.
+    fn tombstones(&self, number: i32, id: i32) -> Vec<Record> {
+        let all = self.state.versions(self.subject, true);
+        let same = all.filter(|(at, version)| version.is_deleted && version.id == id && *at < number);
+        let mut numbers: std::collections::BTreeSet<_> = same.map(|(at, _)| at).collect();
+        if !numbers.is_empty() {
+            for referrer in self.state.referrers().filter(|it| it.subject == *self.subject) {
+                numbers.remove(&referrer.number);
+            }
         }
-        let key = |version| Key::Schema { subject: subject.full().to_owned(), version };
-        let mut value = Map::new();
-        for (key, part) in [("subject", json!(subject.full())), ("version", json!(number)), ("id", json!(id))]
-        {
-            value.insert(key.to_owned(), part);
-        }
-        schema.add_to(&mut value);
-        value.insert("deleted".into(), json!(false));
-        records.push(Record { key: key(number), value: Some(value.into()) });
-        // The id is in use again, so the deleted versions that kept it readable can be removed.
-        let deleted = self.versions(subject, true).filter(|(at, version)| version.is_deleted && *at < number);
-        let same = deleted.filter(|(_, version)| version.id == id);
-        records.extend(same.map(|(at, _)| Record { key: key(at), value: None }));
-        records
+        numbers.into_iter().map(|at| Record::version_tombstone(self.subject.full(), at)).collect()
+    }
+
+    fn answer(&self, number: i32, id: i32, schema: &SchemaEntry) -> Result<Value, ApiError> {
+        let mut answer = Map::new();
+        answer.insert("id".into(), json!(id));
+        answer.insert("version".into(), json!(number));
+        answer.insert("guid".into(), json!(guid_text(schema.guid)));
+        self.state.add_schema(&mut answer, self.subject.context(), schema, self.request)?;
+        Ok(answer.into())
     }
 }
 
 /// The next id or version; an import may have taken the last one.
 fn after(last: i32, what: &str) -> Result<i32, ApiError> {
     last.checked_add(1).ok_or_else(|| ApiError::not_permitted(format!("There is no {what} after {last}")))
-}
-
-fn answer(version: i32, id: i32, guid: Uuid) -> Value {
-    json!({ "id": id, "version": version, "guid": guid_text(guid) })
-}
-
-/// Fills in what a request omits from the previous version, and applies the configured defaults and overrides.
-fn complete(schema: &mut Stored, before: Option<&Version>, settings: &Settings) {
-    if schema.text.trim().is_empty()
-        && let Some(before) = before
-    {
-        let Stored { kind, text, references, .. } = &**before.schema;
-        (schema.kind, schema.text, schema.references) = (*kind, text.clone(), references.clone());
-    }
-    let before = before.map(|before| &before.schema);
-    let own = schema.metadata.take().or_else(|| before?.metadata.clone());
-    let parts = [settings.part("defaultMetadata"), own.as_ref(), settings.part("overrideMetadata")];
-    schema.metadata = merged(parts, &[]);
-    let own = schema.rule_set.take().or_else(|| before?.rule_set.clone());
-    let parts = [settings.part("defaultRuleSet"), own.as_ref(), settings.part("overrideRuleSet")];
-    schema.rule_set = merged(parts, &["name"]);
-}
-
-/// Merges objects; later ones win. Lists are concatenated, and of items with the same `identity` the later one is
-/// retained.
-fn merged(parts: [Option<&Value>; 3], identity: &[&str]) -> Option<Value> {
-    let mut all: Option<Value> = None;
-    for part in parts.into_iter().flatten() {
-        match &mut all {
-            None => all = Some(part.clone()),
-            Some(all) => merge(all, part, identity),
-        }
-    }
-    all
-}
-
-fn merge(into: &mut Value, from: &Value, identity: &[&str]) {
-    match (into, from) {
-        (Value::Object(into), Value::Object(from)) => {
-            for (key, value) in from {
-                match into.get_mut(key) {
-                    Some(before) if !value.is_null() => merge(before, value, identity),
-                    Some(_) => {}
-                    None => drop(into.insert(key.clone(), value.clone())),
-                }
-            }
-        }
-        (Value::Array(into), Value::Array(from)) => {
-            let is_same = |one: &Value, other: &Value| {
-                one == other
-                    || identity.iter().any(|key| one.get(key).is_some() && one.get(key) == other.get(key))
-            };
-            into.retain(|one| !from.iter().any(|other| is_same(one, other)));
-            into.extend(from.iter().cloned());
-        }
-        (into, from) => *into = from.clone(),
-    }
 }

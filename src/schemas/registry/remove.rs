@@ -1,47 +1,12 @@
 //! Deletion in two steps: a soft one, after which records can still be read by the id, and a permanent one.
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
+use super::records::schema_record;
 use super::requests::{Decision, Request};
-use super::state::{State, Version};
-use super::{ApiError, Key, Record, Subject};
+use super::{ApiError, Key, Record, State, Subject};
 
 impl State {
-    /// The ids of schemas that refer to a version and are not deleted.
-    pub(super) fn referring(&self, subject: &str, version: i32) -> Vec<i32> {
-        let refers = |context: &str, known: &super::state::IdEntry| {
-            let mut references = known.schema.references.iter();
-            references.any(|it| it.version == version && self.referred(context, it).full() == subject)
-        };
-        let is_alive = |known: &super::state::IdEntry| {
-            known.versions.iter().any(|(subject, number)| {
-                let versions = self.subjects.get(subject);
-                versions.and_then(|versions| versions.get(number)).is_some_and(|version| !version.is_deleted)
-            })
-        };
-        let all = self
-            .ids
-            .iter()
-            .flat_map(|(context, ids)| ids.by_id.iter().filter(move |(_, known)| refers(context, known)));
-        all.filter(|(_, known)| is_alive(known)).map(|(id, _)| *id).collect()
-    }
-
-    fn check_removable(&self, subject: &Subject, numbers: &[i32]) -> Result<(), ApiError> {
-        let name = subject.full();
-        if self.mode_of(subject).is_read_only() {
-            return Err(ApiError::not_permitted(format!("Subject {name} is in read-only mode")));
-        }
-        match numbers.iter().find(|number| !self.referring(name, **number).is_empty()) {
-            Some(number) => {
-                let what = format!(
-                    "One or more references exist to the schema {{subject={name}, version={number}}}."
-                );
-                Err(ApiError::new(42206, what))
-            }
-            None => Ok(()),
-        }
-    }
-
     /// A subject's own configuration and mode are deleted with its last version.
     fn settings_removed(&self, subject: &Subject) -> Vec<Record> {
         let scope = Some(subject.full().to_owned());
@@ -71,10 +36,11 @@ impl State {
             return Err(ApiError::new(40405, what));
         }
         let numbers: Vec<i32> = self.versions(&subject, is_permanent).map(|(number, _)| number).collect();
-        self.check_removable(&subject, &numbers)?;
+        self.check_writable(&subject)?;
+        self.check_unreferenced(is_permanent, |other, _| other == name)?;
         let records = if is_permanent {
-            let key = |version: &i32| Key::Schema { subject: name.to_owned(), version: *version };
-            numbers.iter().map(|version| Record { key: key(version), value: None }).collect()
+            // Newest first, so that no version is left without one that it refers to.
+            numbers.iter().rev().map(|number| Record::version_tombstone(name, *number)).collect()
         } else {
             let value = json!({ "subject": name, "version": numbers.last() });
             let record = Record { key: Key::DeleteSubject(name.to_owned()), value: Some(value) };
@@ -114,10 +80,14 @@ impl State {
             );
             return Err(ApiError::new(40407, what));
         }
-        self.check_removable(&subject, &[number])?;
-        let key = Key::Schema { subject: name.to_owned(), version: number };
-        let value = (!is_permanent).then(|| deleted(name, number, found));
-        let mut records = vec![Record { key, value }];
+        self.check_writable(&subject)?;
+        self.check_unreferenced(is_permanent, |other, at| (other, at) == (name, number))?;
+        let mut records = vec![match self.entry(subject.context(), found.id) {
+            Some(entry) if !is_permanent => {
+                schema_record((name, number), found.id, (&entry.schema, &entry.former_guids), true)
+            }
+            _ => Record::version_tombstone(name, number),
+        }];
         if !is_permanent && self.versions(&subject, false).count() == 1 {
             records.extend(self.settings_removed(&subject));
         }
@@ -139,17 +109,4 @@ impl State {
             answer: Value::Null,
         })
     }
-}
-
-fn deleted(subject: &str, number: i32, version: &Version) -> Value {
-    let mut value = Map::new();
-    for (key, part) in [("subject", json!(subject)), ("version", json!(number)), ("id", json!(version.id))] {
-        value.insert(key.to_owned(), part);
-    }
-    if version.schema.guid != version.schema.guid() {
-        value.insert("guid".into(), json!(crate::prefix::guid_text(version.schema.guid)));
-    }
-    version.schema.add_to(&mut value);
-    value.insert("deleted".into(), json!(true));
-    value.into()
 }

@@ -44,6 +44,22 @@ pub struct Decision {
     pub answer: Value,
 }
 
+const WARNINGS: &str = "warnings";
+
+impl Decision {
+    pub(super) fn with_warnings(mut self, warnings: Vec<String>) -> Self {
+        if let Some(answer) = self.answer.as_object_mut().filter(|_| !warnings.is_empty()) {
+            answer.insert(WARNINGS.into(), warnings.into());
+        }
+        self
+    }
+
+    /// What the response says about parts of the request that have no effect.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        self.answer[WARNINGS].as_array().into_iter().flatten().filter_map(Value::as_str)
+    }
+}
+
 impl From<Value> for Decision {
     fn from(answer: Value) -> Self {
         Self { records: Vec::new(), answer }
@@ -142,10 +158,8 @@ impl State {
         let path: Vec<&str> = path.iter().map(String::as_str).collect();
         match (request.method, &path[..]) {
             (_, ["apis", "registry", "v3", rest @ ..]) => self.answer_apicurio(rest, request),
-            (_, ["config"]) => self.config(None, request),
-            (_, ["config", subject]) => self.config(Some(subject), request),
-            (_, ["mode"]) => self.mode(None, request),
-            (_, ["mode", subject]) => self.mode(Some(subject), request),
+            (_, ["config", subject]) => self.config(subject, request),
+            (_, ["mode", subject]) => self.mode(subject, request),
             (Method::Post, ["subjects", subject]) => self.look_up(subject, request),
             (Method::Post, ["subjects", subject, "versions"]) => self.register(subject, request),
             (Method::Post, ["compatibility", "subjects", subject, "versions"]) => {
@@ -160,7 +174,7 @@ impl State {
             }
             (Method::Delete, ["contexts", context]) => self.delete_context(context),
             (Method::Get, path) => Ok(self.get(path, request)?.into()),
-            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
+            _ => Err(ApiError::wrong_method()),
         }
     }
 
@@ -183,7 +197,6 @@ impl State {
         };
         match steps.get_mut(at) {
             Some(step) => subject.full().clone_into(step),
-            None if subject.full().is_empty() => {}
             None => steps.push(subject.full().to_owned()),
         }
         Ok(steps)
@@ -200,8 +213,7 @@ impl State {
                 self.get_version(subject, version, request)?["schema"].take()
             }
             ["subjects", subject, "versions", version, "referencedby"] => {
-                let (subject, number, _) = self.find_version(subject, version, request)?;
-                json!(self.referring(subject.full(), number))
+                self.list_referrers(subject, version, request)?
             }
             ["schemas"] => self.list_schemas(request),
             ["schemas", "types"] => Kind::ALL.iter().map(|kind| json!(kind.name())).collect(),
@@ -209,11 +221,8 @@ impl State {
             ["schemas", "ids", id, part] => self.get_by_id(id, Some(part), request)?,
             ["schemas", "guids", guid] => self.get_by_guid(guid, None, request)?,
             ["schemas", "guids", guid, part] => self.get_by_guid(guid, Some(part), request)?,
-            ["contexts"] => {
-                let others = self.contexts.iter().map(String::as_str);
-                request.page(std::iter::once(".").chain(others).map(|context| json!(context)))
-            }
-            _ => return Err(ApiError::new(404, "HTTP 404 Not Found")),
+            ["contexts"] => self.list_contexts(request),
+            _ => return Err(ApiError::no_path()),
         })
     }
 }

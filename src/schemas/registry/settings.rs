@@ -1,9 +1,10 @@
-//! Configuration and modes. A subject inherits them from its context, and that from the global ones.
+//! The configuration. A subject inherits each setting from its context, and that from the global configuration.
 
 use serde_json::{Map, Value, json};
 
-use super::requests::{Decision, Request};
-use super::{ApiError, Key, Record, State, Subject};
+use super::names::scopes;
+use super::requests::{Decision, Method, Request};
+use super::{ApiError, Key, Record, State, Subject, metadata, rules};
 
 /// A compatibility level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,42 +47,74 @@ impl Level {
     }
 }
 
+/// The name of the level in records and in the responses to GET and DELETE.
+const LEVEL: &str = "compatibilityLevel";
+/// The name of the level in PUT and its response.
+const REQUESTED_LEVEL: &str = "compatibility";
+
+/// What a setting holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
-    ReadWrite,
-    ReadOnly,
-    /// Overrides the modes of subjects.
-    ReadOnlyOverride,
-    /// Schemas come with their ids, from another registry.
-    Import,
-    /// Like `Import`; clients forward requests for missing schemas.
-    Forward,
+enum Holds {
+    Level,
+    Policy,
+    Flag,
+    Text,
+    Metadata,
+    Rules,
 }
 
-const MODES: [(&str, Mode); 5] = [
-    ("READWRITE", Mode::ReadWrite),
-    ("READONLY", Mode::ReadOnly),
-    ("READONLY_OVERRIDE", Mode::ReadOnlyOverride),
-    ("IMPORT", Mode::Import),
-    ("FORWARD", Mode::Forward),
+const SETTINGS: [(&str, Holds); 13] = [
+    (LEVEL, Holds::Level),
+    ("compatibilityPolicy", Holds::Policy),
+    ("compatibilityGroup", Holds::Text),
+    ("alias", Holds::Text),
+    ("aliasForDeks", Holds::Text),
+    ("normalize", Holds::Flag),
+    ("validateFields", Holds::Flag),
+    ("validateNewSchemas", Holds::Flag),
+    ("validateRules", Holds::Flag),
+    ("defaultMetadata", Holds::Metadata),
+    ("overrideMetadata", Holds::Metadata),
+    ("defaultRuleSet", Holds::Rules),
+    ("overrideRuleSet", Holds::Rules),
 ];
 
-impl Mode {
-    pub(super) fn of_name(name: &str) -> Option<Self> {
-        MODES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, mode)| *mode)
+/// Why a setting that is stored for `subject` has no effect.
+fn ineffective(name: &str, subject: &Subject) -> Option<&'static str> {
+    match name {
+        "aliasForDeks" => Some("this registry has no encryption keys"),
+        "validateRules" => Some("this registry checks only the names, types and modes of rules"),
+        "alias" if subject.short().is_empty() => Some("only a subject can be an alias"),
+        _ => None,
     }
+}
 
-    fn name(self) -> &'static str {
-        MODES.iter().find(|(_, mode)| *mode == self).map_or("", |(name, _)| name)
-    }
-
-    pub(super) fn is_read_only(self) -> bool {
-        matches!(self, Self::ReadOnly | Self::ReadOnlyOverride)
-    }
-
-    pub(super) fn is_import(self) -> bool {
-        matches!(self, Self::Import | Self::Forward)
-    }
+/// The value to store, or why the setting is ignored.
+fn accepted(name: &str, value: &Value) -> Result<Result<Value, &'static str>, ApiError> {
+    let Some((_, holds)) = SETTINGS.iter().find(|(known, _)| *known == name) else {
+        return Ok(Err("there is no such setting"));
+    };
+    let text = metadata::as_text(value);
+    let upper = text.as_str().unwrap_or_default().to_uppercase();
+    Ok(match (holds, upper.as_str()) {
+        (Holds::Level, level) if Level::of_name(level).is_none() => {
+            let names: Vec<_> = Level::names().collect();
+            let what = format!("Invalid compatibility level. Valid values are {}", names.join(", "));
+            return Err(ApiError::new(42203, what));
+        }
+        (Holds::Level, _) | (Holds::Policy, "STRICT" | "LENIENT") => Ok(upper.into()),
+        (Holds::Policy, _) => Err("it must be STRICT or LENIENT"),
+        (Holds::Flag, "TRUE" | "FALSE") => Ok((upper == "TRUE").into()),
+        (Holds::Flag, _) => Err("it must be true or false"),
+        (Holds::Text, _) if text.is_string() => Ok(text),
+        (Holds::Text, _) => Err("it must be a string"),
+        _ if !value.is_object() => Err("it must be an object"),
+        (Holds::Metadata, _) => Ok(metadata::canonical(value)),
+        (Holds::Rules, _) => {
+            rules::check(value)?;
+            Ok(rules::canonical(value))
+        }
+    })
 }
 
 /// Explicit settings, by their names in the API.
@@ -91,213 +124,121 @@ pub(super) struct Settings(Map<String, Value>);
 impl Settings {
     /// As they stand in a record.
     pub(super) fn of_record(value: &Map<String, Value>) -> Self {
-        Self(
-            value
-                .iter()
-                .filter(|(key, _)| *key != "subject")
-                .map(|(key, value)| (key.clone(), value.clone()))
-                .collect(),
-        )
+        let is_setting = |key: &str| !["subject", "offset", "ts"].contains(&key);
+        let set = value.iter().filter(|(key, value)| is_setting(key) && !value.is_null());
+        Self(set.map(|(key, value)| (key.clone(), value.clone())).collect())
     }
 
-    fn text(&self, key: &str) -> Option<&str> {
-        self.0.get(key).and_then(Value::as_str)
+    pub(super) fn get(&self, name: &str) -> Option<&Value> {
+        self.0.get(name)
+    }
+
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.get(name)?.as_str()
+    }
+
+    pub(super) fn flag(&self, name: &str) -> Option<bool> {
+        self.get(name)?.as_bool()
     }
 
     pub(super) fn level_name(&self) -> &str {
-        self.text("compatibilityLevel").unwrap_or(DEFAULT_LEVEL)
+        self.text(LEVEL).unwrap_or(DEFAULT_LEVEL)
     }
 
     pub(super) fn level(&self) -> Level {
         Level::of_name(self.level_name()).unwrap_or(LEVELS[1].1)
     }
 
-    pub(super) fn is_normalizing(&self) -> bool {
-        self.0.get("normalize") == Some(&Value::Bool(true))
+    pub(super) fn normalizes(&self, request: &Request<'_>) -> bool {
+        request.is_set("normalize") || self.flag("normalize") == Some(true)
     }
 
-    pub(super) fn compatibility_group(&self) -> Option<&str> {
-        self.text("compatibilityGroup")
+    pub(super) fn has_defaults_or_overrides(&self) -> bool {
+        let is_such = |holds: &Holds| matches!(holds, Holds::Metadata | Holds::Rules);
+        SETTINGS.iter().any(|(name, holds)| is_such(holds) && self.0.contains_key(*name))
     }
 
-    pub(super) fn part(&self, key: &str) -> Option<&Value> {
-        self.0.get(key)
-    }
-
-    /// These settings, with `wider` as defaults.
-    fn over(&self, wider: &Self) -> Self {
-        let mut all = wider.0.clone();
-        all.extend(self.0.iter().map(|(key, value)| (key.clone(), value.clone())));
-        Self(all)
-    }
-
-    fn answer(&self) -> Value {
-        self.0.clone().into()
+    /// Clients expect a level in every response.
+    fn answer(&self, level: &str) -> Value {
+        let mut all = self.0.clone();
+        all.entry(LEVEL).or_insert_with(|| json!(level));
+        all.into()
     }
 }
 
 impl State {
-    fn scopes(subject: &Subject) -> [Option<String>; 3] {
-        let context = Some(subject.context()).filter(|context| !context.is_empty());
-        [None, context.map(str::to_owned), Some(subject.full().to_owned())]
-    }
-
     /// The effective settings of a subject.
     pub(super) fn settings_of(&self, subject: &Subject) -> Settings {
-        let default =
-            Settings([("compatibilityLevel".to_owned(), json!(DEFAULT_LEVEL))].into_iter().collect());
-        let said = Self::scopes(subject).into_iter().filter_map(|scope| self.settings.get(&scope));
-        said.fold(default, |wider, settings| settings.over(&wider))
+        let set = scopes(subject).filter_map(|scope| self.settings.get(&scope));
+        Settings(set.flat_map(|settings| settings.0.clone()).collect())
     }
 
     /// The target of `subject`, if it is an alias.
     pub(super) fn alias_of(&self, subject: &Subject) -> Option<Subject> {
-        let alias = self.settings.get(&Some(subject.full().to_owned()))?.text("alias")?;
+        let alias = self.settings.get(&subject.scope())?.text("alias")?;
         (!alias.is_empty() && !subject.short().is_empty())
             .then(|| Subject::seen_from(subject.context(), alias))
     }
 
-    pub(super) fn mode_of(&self, subject: &Subject) -> Mode {
-        match self.modes.get(&None) {
-            Some(Mode::ReadOnlyOverride) => Mode::ReadOnlyOverride,
-            _ => {
-                let said = Self::scopes(subject).into_iter().rev().find_map(|scope| self.modes.get(&scope));
-                said.copied().unwrap_or(Mode::ReadWrite)
-            }
-        }
-    }
-
     /// `GET`, `PUT` and `DELETE` of `/config` and `/config/SUBJECT`.
-    pub(super) fn config(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, ApiError> {
-        let scope = subject.map(|subject| Subject::new(subject).full().to_owned());
-        let of_all = || self.settings_of(&Subject::new(""));
-        let own = self.settings.get(&scope);
-        match request.method.name() {
-            "GET" => match (&scope, own) {
-                (None, _) => Ok(of_all().answer().into()),
-                (Some(subject), None) if request.is_set("defaultToGlobal") => {
-                    Ok(self.settings_of(&Subject::new(subject)).answer().into())
-                }
-                (Some(_), Some(own)) => Ok(own.answer().into()),
-                (Some(subject), None) => Err(ApiError::new(
-                    40408,
-                    format!("Subject '{subject}' does not have subject-level compatibility configured"),
-                )),
-            },
-            "PUT" => {
-                subject.map(Subject::valid).transpose()?;
-                self.set_config(scope, request)
-            }
-            "DELETE" => {
-                let before = match (&scope, own) {
-                    (Some(subject), None) => return Err(ApiError::no_subject(subject)),
-                    (Some(_), Some(own)) => own.answer(),
-                    (None, _) => of_all().answer(),
-                };
-                self.check_writable(scope.as_deref())?;
+    pub(super) fn config(&self, name: &str, request: &Request<'_>) -> Result<Decision, ApiError> {
+        let subject = Subject::new(name);
+        let effective = self.settings_of(&subject);
+        let own = match self.settings.get(&subject.scope()) {
+            Some(own) => Some(own.answer(effective.level_name())),
+            None => subject.covers_all().then(|| Settings::default().answer(DEFAULT_LEVEL)),
+        };
+        match request.method {
+            Method::Get if request.is_set("defaultToGlobal") => Ok(effective.answer(DEFAULT_LEVEL).into()),
+            Method::Get => own.map(Decision::from).ok_or_else(|| {
+                let what = format!("Subject '{name}' does not have subject-level compatibility configured");
+                ApiError::new(40408, what)
+            }),
+            Method::Put => self.set_config(&Subject::valid(name)?, request),
+            Method::Delete => {
+                let answer = own.ok_or_else(|| ApiError::no_subject(name))?;
+                self.check_writable(&subject)?;
                 Ok(Decision {
-                    records: vec![Record { key: Key::Config(scope), value: None }],
-                    answer: before,
+                    records: vec![Record { key: Key::Config(subject.scope()), value: None }],
+                    answer,
                 })
             }
-            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
+            Method::Post => Err(ApiError::wrong_method()),
         }
     }
 
-    fn set_config(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, ApiError> {
+    /// Changes the settings that the request names; null clears one.
+    fn set_config(&self, subject: &Subject, request: &Request<'_>) -> Result<Decision, ApiError> {
         let body = request.object()?;
-        ["defaultRuleSet", "overrideRuleSet"]
-            .iter()
-            .filter_map(|key| body.get(*key))
-            .try_for_each(super::contracts::check_rules)?;
-        let mut asked = Map::new();
-        for (key, value) in body.iter().filter(|(_, value)| !value.is_null()) {
-            // Requests and records use different names for the level.
-            let key = if key == "compatibility" { "compatibilityLevel" } else { key };
-            if key == "compatibilityLevel" && value.as_str().and_then(Level::of_name).is_none() {
-                let names: Vec<_> = Level::names().collect();
-                let what = format!("Invalid compatibility level. Valid values are {}", names.join(", "));
-                return Err(ApiError::new(42203, what));
+        let Settings(mut settings) = self.settings.get(&subject.scope()).cloned().unwrap_or_default();
+        let (mut warnings, mut answer) = (Vec::new(), Map::new());
+        // A value wins over null where a client sends both names of the level.
+        let (cleared, set): (Vec<_>, Vec<_>) = body.iter().partition(|(_, value)| value.is_null());
+        for (key, value) in cleared.into_iter().chain(set) {
+            let name = if key == REQUESTED_LEVEL { LEVEL } else { key };
+            if value.is_null() {
+                settings.remove(name);
+                answer.insert(key.clone(), Value::Null);
+                continue;
             }
-            let value = match value.as_str() {
-                Some(level) if key == "compatibilityLevel" => json!(level.to_uppercase()),
-                _ => value.clone(),
+            let why = match accepted(name, value)? {
+                Ok(value) => {
+                    answer.insert(key.clone(), value.clone());
+                    settings.insert(name.to_owned(), value);
+                    ineffective(name, subject)
+                }
+                Err(why) => Some(why),
             };
-            asked.insert(key.to_owned(), value);
+            warnings.extend(why.map(|why| format!("{:?} has no effect: {why}", crate::beginning(key, 100))));
         }
-        self.check_writable(scope.as_deref())?;
-        let before = self.settings.get(&scope).cloned().unwrap_or_default();
-        let Settings(settings) = Settings(asked).over(&before);
-        let mut value = Map::new();
-        if let Some(subject) = &scope {
-            value.insert("subject".into(), json!(subject));
+        self.check_writable(subject)?;
+        for (name, value) in &settings {
+            answer.insert(if name == LEVEL { REQUESTED_LEVEL } else { name }.to_owned(), value.clone());
         }
+        let mut value: Map<_, _> =
+            subject.scope().map(|name| ("subject".into(), json!(name))).into_iter().collect();
         value.extend(settings);
-        let record = Record { key: Key::Config(scope), value: Some(value.into()) };
-        Ok(Decision { records: vec![record], answer: body.into() })
-    }
-
-    fn check_writable(&self, subject: Option<&str>) -> Result<(), ApiError> {
-        if self.mode_of(&Subject::new(subject.unwrap_or_default())).is_read_only() {
-            let what = format!("Subject {} is in read-only mode", subject.unwrap_or("null"));
-            return Err(ApiError::not_permitted(what));
-        }
-        Ok(())
-    }
-
-    /// `GET`, `PUT` and `DELETE` of `/mode` and `/mode/SUBJECT`.
-    pub(super) fn mode(&self, subject: Option<&str>, request: &Request<'_>) -> Result<Decision, ApiError> {
-        let scope = subject.map(|subject| Subject::new(subject).full().to_owned());
-        let own = self.modes.get(&scope).copied();
-        let said = |mode: Mode| json!({ "mode": mode.name() });
-        match (request.method.name(), &scope) {
-            ("GET", None) => Ok(said(own.unwrap_or(Mode::ReadWrite)).into()),
-            ("GET", Some(subject)) => match own {
-                Some(mode) => Ok(said(mode).into()),
-                None if request.is_set("defaultToGlobal") => {
-                    Ok(said(self.mode_of(&Subject::new(subject))).into())
-                }
-                None => {
-                    let what = format!("Subject '{subject}' does not have subject-level mode configured");
-                    Err(ApiError::new(40409, what))
-                }
-            },
-            ("PUT", _) => self.set_mode(scope, request),
-            ("DELETE", _) => {
-                let before = match (&scope, own) {
-                    (Some(subject), None) => return Err(ApiError::no_subject(subject)),
-                    _ => said(own.unwrap_or(Mode::ReadWrite)),
-                };
-                Ok(Decision { records: vec![Record { key: Key::Mode(scope), value: None }], answer: before })
-            }
-            _ => Err(ApiError::new(405, "HTTP 405 Method Not Allowed")),
-        }
-    }
-
-    fn set_mode(&self, scope: Option<String>, request: &Request<'_>) -> Result<Decision, ApiError> {
-        let body = request.object()?;
-        let mode = body.get("mode").and_then(Value::as_str).and_then(Mode::of_name).ok_or_else(|| {
-            let names = MODES.map(|(name, _)| name).join(", ");
-            ApiError::new(42204, format!("Invalid mode. Valid values are {names}"))
-        })?;
-        let subject = Subject::new(scope.as_deref().unwrap_or_default());
-        let mut records = Vec::new();
-        if mode.is_import() && !self.mode_of(&subject).is_import() && !request.is_set("force") {
-            let is_within = |name: &String| match &scope {
-                None => true,
-                Some(scope) if subject.short().is_empty() => name.starts_with(scope.as_str()),
-                Some(scope) => name == scope,
-            };
-            let mut versions =
-                self.subjects.iter().filter(|(name, _)| is_within(name)).flat_map(|(_, all)| all.values());
-            if versions.any(|version| !version.is_deleted) {
-                return Err(ApiError::not_permitted("Cannot import since found existing subjects"));
-            }
-            let key = Key::ClearSubject(scope.clone().unwrap_or_default());
-            records.push(Record { key, value: Some(json!({ "subject": scope })) });
-        }
-        let value = json!({ "subject": scope, "mode": mode.name() });
-        records.push(Record { key: Key::Mode(scope), value: Some(value) });
-        Ok(Decision { records, answer: json!({ "mode": mode.name() }) })
+        let record = Record { key: Key::Config(subject.scope()), value: Some(value.into()) };
+        Ok(Decision { records: vec![record], answer: answer.into() }.with_warnings(warnings))
     }
 }

@@ -1,96 +1,33 @@
 //! The registry's state as of one offset of `_schemas`.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use klamm_types::Uuid;
-use md5::{Digest as _, Md5};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
+use super::modes::Mode;
 use super::records::{Key, SchemaValue, is_cleared_by, last_deleted_version};
-use super::settings::{Mode, Settings};
-use super::{ApiError, Subject};
-use crate::parsed::{Parsed, Referenced};
-use crate::{Invalid, Kind, REFERENCES_MAX};
+use super::settings::Settings;
+use super::{Stored, Subject};
 
-/// The maximum length of a chain of references.
-const CHAIN_MAX: usize = 50;
-
-/// A schema that another one mentions.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reference {
-    /// The name under which the schema refers to it.
-    pub name: String,
-    pub subject: String,
-    pub version: i32,
-}
-
-impl Reference {
-    pub(super) fn read(value: &Value) -> Option<Self> {
-        let text = |key: &str| value.get(key).and_then(Value::as_str).map(str::to_owned);
-        let version = value.get("version").and_then(Value::as_i64).and_then(|it| i32::try_from(it).ok());
-        Some(Self { name: text("name")?, subject: text("subject")?, version: version? })
-    }
-
-    fn json(&self) -> Value {
-        json!({ "name": self.name, "subject": self.subject, "version": self.version })
-    }
-}
-
-/// A stored schema. Subjects with the same schema share it.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Stored {
-    pub kind: Kind,
-    pub text: String,
-    pub references: Vec<Reference>,
-    pub metadata: Option<Value>,
-    pub rule_set: Option<Value>,
-}
-
-impl Stored {
-    /// Identifies the schema in any registry.
-    #[must_use]
-    pub fn guid(&self) -> Uuid {
-        let mut hash = Md5::new();
-        hash.update(&self.text);
-        for reference in &self.references {
-            hash.update(&reference.name);
-            hash.update(&reference.subject);
-            hash.update(reference.version.to_be_bytes());
-        }
-        for part in [&self.metadata, &self.rule_set].into_iter().flatten() {
-            hash.update(part.to_string());
-        }
-        Uuid(hash.finalize().into())
-    }
-
-    /// Adds its fields to a response or record. Avro is the default type, and is omitted.
-    pub(super) fn add_to(&self, object: &mut Map<String, Value>) {
-        if self.kind != Kind::Avro {
-            object.insert("schemaType".into(), json!(self.kind.name()));
-        }
-        if !self.references.is_empty() {
-            object.insert("references".into(), self.references.iter().map(Reference::json).collect());
-        }
-        for (key, part) in [("metadata", &self.metadata), ("ruleSet", &self.rule_set)] {
-            if let Some(part) = part {
-                object.insert(key.into(), part.clone());
-            }
-        }
-        object.insert("schema".into(), json!(self.text));
-    }
-}
-
-/// A stored schema with its GUIDs.
+/// A stored schema with its GUID.
 #[derive(Debug)]
 pub(super) struct SchemaEntry {
-    stored: Stored,
-    /// The GUID that clients know. Confluent's registry hashes metadata differently from [`Stored::guid`].
+    pub(super) stored: Stored,
+    /// [`Stored::guid`], unless the record names another one.
     pub(super) guid: Uuid,
-    /// [`Stored::guid`] of the canonical text, computed on demand; another registry may have printed the text
-    /// differently.
-    pub(super) canonical_guid: OnceLock<Option<Uuid>>,
+    /// Whether an earlier version of klamm may have written it, which printed some schemas differently.
+    pub(super) is_legacy: bool,
+    /// Computed by the first lookup that needs it.
+    pub(super) fingerprint: OnceLock<Uuid>,
+}
+
+impl SchemaEntry {
+    pub(super) fn new(stored: Stored) -> Self {
+        Self { guid: stored.guid(), stored, is_legacy: false, fingerprint: OnceLock::new() }
+    }
 }
 
 impl Deref for SchemaEntry {
@@ -107,21 +44,33 @@ pub(super) struct Version {
     pub(super) id: i32,
     pub(super) schema: Arc<SchemaEntry>,
     pub(super) is_deleted: bool,
+    /// The timestamp of its last record.
+    pub(super) timestamp_ms: i64,
 }
 
 /// The ids of one context.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ids {
     pub(super) by_id: BTreeMap<i32, IdEntry>,
-    pub(super) by_guid: HashMap<Uuid, i32>,
+    /// An id can have several GUIDs, and a GUID several ids.
+    by_guid: BTreeSet<([u8; 16], i32)>,
     /// The highest id ever assigned.
     pub(super) last: i32,
+}
+
+impl Ids {
+    pub(super) fn with_guid(&self, guid: Uuid) -> impl Iterator<Item = (i32, &IdEntry)> {
+        let ids = self.by_guid.range((guid.0, i32::MIN)..=(guid.0, i32::MAX));
+        ids.filter_map(|(_, id)| Some((*id, self.by_id.get(id)?)))
+    }
 }
 
 /// A schema with the versions that have it, as subject and number.
 #[derive(Debug, Clone)]
 pub(super) struct IdEntry {
     pub(super) schema: Arc<SchemaEntry>,
+    /// Other GUIDs that clients were given for it. Records in topics may name them.
+    pub(super) former_guids: Vec<Uuid>,
     /// Sorted.
     pub(super) versions: Vec<(String, i32)>,
 }
@@ -140,10 +89,12 @@ pub struct State {
 
 impl State {
     /// Applies the next record of the log. Unknown and malformed records are skipped.
-    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
+    pub fn apply(&mut self, key: &[u8], value: Option<&[u8]>, timestamp_ms: i64) {
         match (Key::read(key), value.filter(|value| !value.is_empty())) {
             (None, _) => {}
-            (Some(Key::Schema { subject, version }), Some(value)) => self.put(subject, version, value),
+            (Some(Key::Schema { subject, version }), Some(value)) => {
+                self.put(subject, version, value, timestamp_ms)
+            }
             (Some(key), value) => {
                 if let Ok(value) = value.map(serde_json::from_slice::<Value>).transpose() {
                     self.change(&key, value.as_ref());
@@ -183,25 +134,24 @@ impl State {
         }
     }
 
-    fn put(&mut self, subject: String, number: i32, value: &[u8]) {
-        let Ok(value) = serde_json::from_slice::<SchemaValue>(value) else { return };
-        let (id, is_deleted, given_guid) = (value.id, value.deleted.unwrap_or(false), value.guid());
-        let Some(stored) = value.into_schema() else { return };
+    fn put(&mut self, subject: String, number: i32, value: &[u8], timestamp_ms: i64) {
+        let Some(SchemaValue { id, is_deleted, schema, guids }) = SchemaValue::read(value) else { return };
         self.remove(&subject, number);
         let ids = self.ids.entry(Subject::new(&subject).context().to_owned()).or_default();
         ids.last = ids.last.max(id);
-        let own_guid = stored.guid();
-        for guid in given_guid.into_iter().chain([own_guid]) {
-            ids.by_guid.entry(guid).or_insert(id);
-        }
-        let known = ids.by_id.entry(id).or_insert_with(|| {
-            let kept =
-                SchemaEntry { stored, guid: given_guid.unwrap_or(own_guid), canonical_guid: OnceLock::new() };
-            IdEntry { schema: Arc::new(kept), versions: Vec::with_capacity(1) }
+        let known = ids.by_id.entry(id).or_insert_with(|| IdEntry {
+            schema: Arc::new(schema),
+            former_guids: Vec::new(),
+            versions: Vec::with_capacity(1),
         });
+        for guid in guids {
+            if ids.by_guid.insert((guid.0, id)) && guid != known.schema.guid {
+                known.former_guids.push(guid);
+            }
+        }
         let place = (subject.clone(), number);
         known.versions.insert(known.versions.partition_point(|other| *other < place), place);
-        let version = Version { id, schema: Arc::clone(&known.schema), is_deleted };
+        let version = Version { id, schema: Arc::clone(&known.schema), is_deleted, timestamp_ms };
         self.subjects.entry(subject).or_default().insert(number, version);
     }
 
@@ -215,8 +165,9 @@ impl State {
         let Some(known) = ids.by_id.get_mut(&version.id) else { return };
         known.versions.retain(|(name, at)| *at != number || name != subject);
         if known.versions.is_empty() {
-            ids.by_guid.remove(&known.schema.guid());
-            ids.by_guid.remove(&known.schema.guid);
+            for guid in known.former_guids.iter().chain([&known.schema.guid]) {
+                ids.by_guid.remove(&(guid.0, version.id));
+            }
             ids.by_id.remove(&version.id);
         }
     }
@@ -248,12 +199,25 @@ impl State {
             .map(|(at, version)| (*at, version))
     }
 
-    /// Resolves a reference of a schema in `context`, preferring a subject of that context.
-    pub(super) fn referred(&self, context: &str, reference: &Reference) -> Subject {
-        let near = Subject::seen_from(context, &reference.subject);
-        if self.subjects.contains_key(near.full()) { near } else { Subject::new(&reference.subject) }
+    /// The versions that have an id, as subject and number.
+    pub(super) fn versions_of<'a>(
+        &'a self,
+        entry: &'a IdEntry,
+        with_deleted: bool,
+    ) -> impl Iterator<Item = (&'a str, i32, &'a Version)> {
+        let all = entry.versions.iter();
+        let all = all.filter_map(|(name, at)| Some((name.as_str(), *at, self.subjects.get(name)?.get(at)?)));
+        all.filter(move |(_, _, version)| with_deleted || !version.is_deleted)
     }
 
+    /// `subject`, and then the same name in the other contexts unless it names one.
+    pub(super) fn searched_subjects(&self, subject: &Subject) -> impl Iterator<Item = Subject> {
+        let contexts = self.contexts.iter().filter(|_| subject.context().is_empty());
+        std::iter::once(subject.clone())
+            .chain(contexts.map(|context| subject.within(&format!(":{context}:"))))
+    }
+
+    /// Version -1 is the latest.
     pub(super) fn version(&self, subject: &Subject, number: i32) -> Option<&Version> {
         if number == -1 {
             return self.versions(subject, false).next_back().map(|(_, version)| version);
@@ -261,72 +225,17 @@ impl State {
         self.subjects.get(subject.full())?.get(&number)
     }
 
-    /// Parses a schema of `context` with all its references.
-    pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
-        let mut needed = ReferenceCollector { state: self, found: Vec::new(), around: Vec::new() };
-        needed.collect(context, &schema.references)?;
-        let references: Vec<_> =
-            needed.found.iter().map(|(name, schema)| Referenced { name, text: &schema.text }).collect();
-        Parsed::read(schema.kind, &schema.text, &references, is_new)
+    pub(super) fn latest_schema(&self, subject: &Subject) -> Option<&Stored> {
+        self.version(subject, -1).map(|version| &version.schema.stored)
     }
 
-    /// The schema with an id, in a context.
-    pub(super) fn schema(&self, context: &str, id: i32) -> Option<&Arc<SchemaEntry>> {
-        self.ids.get(context)?.by_id.get(&id).map(|known| &known.schema)
+    pub(super) fn entry(&self, context: &str, id: i32) -> Option<&IdEntry> {
+        self.ids.get(context)?.by_id.get(&id)
     }
 
     /// Whether there are no subjects, settings or modes.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.subjects.is_empty() && self.settings.is_empty() && self.modes.is_empty()
-    }
-}
-
-/// Collects references in dependency order.
-struct ReferenceCollector<'a> {
-    state: &'a State,
-    /// Each under the name of its first use; all schemas use the same name for a file.
-    found: Vec<(String, Arc<SchemaEntry>)>,
-    /// The chain that is being followed.
-    around: Vec<Arc<SchemaEntry>>,
-}
-
-impl ReferenceCollector<'_> {
-    fn collect(&mut self, context: &str, references: &[Reference]) -> Result<(), Invalid> {
-        for reference @ Reference { name, subject, version } in references {
-            let referred = self.state.referred(context, reference);
-            let found = self.state.version(&referred, *version).ok_or_else(|| {
-                let what = format!(
-                    "reference {name:?} leads to subject {subject:?}, version {version}, which is not there"
-                );
-                Invalid::new("", what)
-            })?;
-            if self.around.iter().any(|schema| Arc::ptr_eq(schema, &found.schema)) {
-                return Err(Invalid::new("", format!("reference {name:?} leads in a circle")));
-            }
-            if self.found.iter().any(|(_, schema)| Arc::ptr_eq(schema, &found.schema)) {
-                continue;
-            }
-            if self.around.len() >= CHAIN_MAX {
-                return Err(Invalid::new(
-                    "",
-                    format!("more than {CHAIN_MAX} references lead from one to the next"),
-                ));
-            }
-            if self.found.len() + self.around.len() >= REFERENCES_MAX {
-                return Err(Invalid::new("", format!("the schema needs more than {REFERENCES_MAX} others")));
-            }
-            self.around.push(Arc::clone(&found.schema));
-            self.collect(referred.context(), &found.schema.references)?;
-            self.around.pop();
-            self.found.push((name.clone(), Arc::clone(&found.schema)));
-        }
-        Ok(())
-    }
-}
-
-impl From<Invalid> for ApiError {
-    fn from(error: Invalid) -> Self {
-        Self::invalid_schema(error)
     }
 }

@@ -20,7 +20,7 @@ impl Registry {
                 assert!(decision.records.is_empty() || request.is_writing(), "{line} writes");
                 for record in &decision.records {
                     let value = record.value.as_ref().map(|value| value.to_string().into_bytes());
-                    self.0.apply(&record.key.bytes(), value.as_deref());
+                    self.0.apply(&record.key.bytes(), value.as_deref(), 7);
                 }
                 (200, decision.answer)
             }
@@ -209,7 +209,7 @@ fn a_schema_that_another_registry_wrote_keeps_its_id_and_guid() {
     let value =
         json!({ "id": 7, "md5": "q6urq6urq6urq6urq6urqw==", "schemaType": "PROTOBUF", "schema": text });
     let key = super::Key::Schema { subject: "a".into(), version: 1 };
-    registry.0.apply(&key.bytes(), Some(value.to_string().as_bytes()));
+    registry.0.apply(&key.bytes(), Some(value.to_string().as_bytes()), 7);
     let (body, guid) =
         (json!({ "schemaType": "PROTOBUF", "schema": text }), "abababab-abab-abab-abab-abababababab");
     assert_eq!(registry.ask("POST /subjects/a", &body).1["id"], 7);

@@ -1,0 +1,107 @@
+//! A schema as the registry stores it, and its GUID.
+
+use klamm_types::Uuid;
+use md5::{Digest as _, Md5};
+use serde_json::{Map, Value, json};
+
+use super::{metadata, rules};
+use crate::Kind;
+
+/// A schema that another one mentions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reference {
+    /// The name under which the schema refers to it.
+    pub name: String,
+    pub subject: String,
+    pub version: i32,
+}
+
+impl Reference {
+    pub(super) fn read(value: &Value) -> Option<Self> {
+        let text = |key: &str| value.get(key).and_then(Value::as_str).map(str::to_owned);
+        Some(Self { name: text("name")?, subject: text("subject")?, version: integer(&value["version"])? })
+    }
+
+    fn json(&self) -> Value {
+        json!({ "name": self.name, "subject": self.subject, "version": self.version })
+    }
+}
+
+/// An id or version, which clients may also send as a string.
+pub(super) fn integer(value: &Value) -> Option<i32> {
+    match value {
+        Value::String(text) => text.parse().ok(),
+        value => value.as_i64()?.try_into().ok(),
+    }
+}
+
+/// A stored schema. Subjects with the same schema share it.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Stored {
+    pub kind: Kind,
+    pub text: String,
+    pub references: Vec<Reference>,
+    pub metadata: Option<Value>,
+    pub rule_set: Option<Value>,
+}
+
+impl Stored {
+    /// Identifies the schema in any registry.
+    pub(super) fn guid(&self) -> Uuid {
+        let mut hash = self.hash_of_text();
+        self.metadata.iter().for_each(|it| metadata::hash(it, &mut hash));
+        self.rule_set.iter().for_each(|it| rules::hash(it, &mut hash));
+        Uuid(hash.finalize().into())
+    }
+
+    /// The GUID that earlier versions of klamm assigned: it hashes the metadata and rules as the client spelled them.
+    pub(super) fn legacy_guid(&self) -> Uuid {
+        let mut hash = self.hash_of_text();
+        for part in [&self.metadata, &self.rule_set].into_iter().flatten() {
+            hash.update(part.to_string());
+        }
+        Uuid(hash.finalize().into())
+    }
+
+    fn hash_of_text(&self) -> Md5 {
+        let mut hash = Md5::new();
+        hash.update(&self.text);
+        for reference in &self.references {
+            hash.update(&reference.name);
+            hash.update(&reference.subject);
+            hash.update(reference.version.to_be_bytes());
+        }
+        hash
+    }
+
+    /// Spells the metadata and rules in the one way in which they are compared and hashed.
+    pub(super) fn with_canonical_contract(self) -> Self {
+        let metadata = self.metadata.as_ref().map(metadata::canonical);
+        Self { metadata, rule_set: self.rule_set.as_ref().map(rules::canonical), ..self }
+    }
+
+    /// Whether both deserve one id. Equal GUIDs do not prove it: they omit the type, and where one part ends.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (self.kind, &self.text, &self.references) == (other.kind, &other.text, &other.references)
+            && self.has_contract_of(other)
+    }
+
+    pub(super) fn has_contract_of(&self, other: &Self) -> bool {
+        metadata::is_same(self.metadata.as_ref(), other.metadata.as_ref())
+            && metadata::is_same(self.rule_set.as_ref(), other.rule_set.as_ref())
+    }
+
+    /// Adds its fields to a response or record.
+    pub(super) fn add_to(&self, object: &mut Map<String, Value>) {
+        object.insert("schemaType".into(), json!(self.kind.name()));
+        if !self.references.is_empty() {
+            object.insert("references".into(), self.references.iter().map(Reference::json).collect());
+        }
+        for (key, part) in [("metadata", &self.metadata), ("ruleSet", &self.rule_set)] {
+            if let Some(part) = part {
+                object.insert(key.into(), part.clone());
+            }
+        }
+        object.insert("schema".into(), json!(self.text));
+    }
+}
