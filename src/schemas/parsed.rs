@@ -1,6 +1,9 @@
 //! A parsed schema of any type.
 
+use std::collections::HashSet;
+
 use crate::difference::{Difference, Sides};
+use crate::json::compatibility::Policy;
 use crate::{Invalid, Kind, avro, json, protobuf};
 
 #[derive(Debug, Clone)]
@@ -30,7 +33,7 @@ impl Parsed {
         Ok(match kind {
             Kind::Avro => {
                 // The name of a reference means nothing to Avro, so a schema with two names counts once.
-                let mut seen = std::collections::HashSet::new();
+                let mut seen = HashSet::new();
                 let texts: Vec<_> =
                     references.iter().map(|it| it.text).filter(|text| seen.insert(*text)).collect();
                 Self::Avro(avro::parse::parse(text, &texts, is_new)?)
@@ -67,9 +70,7 @@ impl Parsed {
     /// The normalized text of an Avro schema with its references written out, unless that is too large.
     pub(crate) fn written_out(&self) -> Option<String> {
         match self {
-            Self::Avro(document) => {
-                Self::read(Kind::Avro, &document.resolved().ok()?, &[], false).ok().map(|it| it.normalized())
-            }
+            Self::Avro(document) => document.written_out(true).ok(),
             _ => None,
         }
     }
@@ -99,16 +100,18 @@ impl Parsed {
     /// Why this schema cannot read data written with `writer`.
     #[must_use]
     pub fn differences(&self, writer: &Self, sides: Sides) -> Vec<Difference> {
+        self.differences_under(Policy::Strict, writer, sides)
+    }
+
+    /// The policy matters only for JSON Schema.
+    pub(crate) fn differences_under(&self, policy: Policy, writer: &Self, sides: Sides) -> Vec<Difference> {
         match (self, writer) {
             (Self::Avro(reader), Self::Avro(writer)) => {
                 avro::compatibility::differences(reader, writer, sides)
             }
-            (Self::Json(reader), Self::Json(writer)) => json::compatibility::differences_under(
-                json::compatibility::Policy::Strict,
-                reader,
-                writer,
-                sides,
-            ),
+            (Self::Json(reader), Self::Json(writer)) => {
+                json::compatibility::differences_under(policy, reader, writer, sides)
+            }
             (Self::Protobuf(reader), Self::Protobuf(writer)) => {
                 protobuf::compatibility::differences(reader, writer, sides)
             }

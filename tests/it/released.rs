@@ -78,6 +78,20 @@ fn has_the_parts(klamm: impl Fn(&[&str]) -> String) {
     assert_eq!(lag("doubler"), 0);
 }
 
+fn has_the_ids_and_guids(registry: &str) {
+    let get = |path: String| -> Value { crate::metrics::get(registry, &path).1.parse().unwrap() };
+    for (subject, version, id, guid) in [
+        ("s-value", 1, 1, "00f3b7df-5da4-a3cd-8b9c-cd58aa49245d"),
+        ("s-value", 2, 2, "b2703b97-e145-1e3d-6f87-aee1f0f720fb"),
+        ("p-value", 1, 3, "249bb8c3-cd97-1bf3-50b1-892ee48bcca9"),
+    ] {
+        let found = get(format!("/subjects/{subject}/versions/{version}"));
+        assert_eq!((&found["id"], &found["guid"]), (&json!(id), &json!(guid)));
+        assert_eq!(get(format!("/schemas/ids/{id}"))["schema"], found["schema"]);
+        assert_eq!(get(format!("/schemas/guids/{guid}"))["schema"], found["schema"]);
+    }
+}
+
 #[test]
 fn the_node_of_the_second_release_opens_whole() {
     let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
@@ -96,6 +110,7 @@ fn the_node_of_the_second_release_opens_whole() {
     let serving = Serving::configured(dir, &settings.chain(["--registry", &registry]).collect::<Vec<_>>());
     has_the_parts(|arguments| serving.ask(arguments).well());
 
+    has_the_ids_and_guids(&registry);
     let registry = format!("http://{registry}");
     let decoded = |topic| serving.ask(&["consume", topic, "-e", "--schemas", &registry]).json();
     assert_eq!(decoded("s"), [json!({"n": 5}), json!({"n": 6, "t": "ß"})]);

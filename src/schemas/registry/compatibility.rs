@@ -96,7 +96,9 @@ impl State {
         let level = settings.level();
         let pairs = [(level.reads, new, &old, BACKWARD), (level.is_read, &old, new, FORWARD)];
         let pairs = pairs.into_iter().filter(|(is_checked, ..)| *is_checked);
-        pairs.flat_map(|(_, reader, writer, sides)| reader.differences(writer, sides)).collect()
+        pairs
+            .flat_map(|(_, reader, writer, sides)| reader.differences_under(settings.policy(), writer, sides))
+            .collect()
     }
 
     /// `POST /compatibility/subjects/SUBJECT/versions[/VERSION]`.

@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 
 use klamm_types::Uuid;
 use md5::{Digest as _, Md5};
+use serde_json::Value;
 
 use super::read::Place;
 use super::requests::{Decision, Request};
@@ -12,10 +13,26 @@ use super::submission::Candidate;
 use super::{ApiError, State, Stored, Subject, metadata};
 use crate::parsed::Parsed;
 
-/// Equal for texts that mean the same. For Avro that covers the order of properties, and types that are written out
-/// instead of referenced.
-fn fingerprint(parsed: &Parsed, text: impl FnOnce() -> String) -> Uuid {
-    Uuid(Md5::digest(parsed.written_out().unwrap_or_else(text)).into())
+/// Hashes of a schema that are equal for texts with the same meaning.
+#[derive(Debug)]
+pub(super) struct Fingerprint {
+    exact: Uuid,
+    /// With numbers as earlier versions of klamm stored them: rounded to doubles.
+    rounded: Option<Uuid>,
+}
+
+impl Fingerprint {
+    /// For Avro, it ignores the order of properties, and whether types are referenced or written out.
+    fn of(parsed: &Parsed, text: impl FnOnce() -> String, is_legacy: bool) -> Self {
+        let hash = |text: &str| Uuid(Md5::digest(text).into());
+        let text = parsed.written_out().unwrap_or_else(text);
+        let rounded = is_legacy.then(|| serde_json::from_str::<Value>(&text).ok()).flatten();
+        Self { exact: hash(&text), rounded: rounded.map(|value| hash(&value.to_string())) }
+    }
+
+    fn matches(&self, other: &Self) -> bool {
+        self.exact == other.exact || self.rounded.is_some() && self.rounded == other.rounded
+    }
 }
 
 /// Compares one candidate with the versions of a subject.
@@ -23,7 +40,7 @@ pub(super) struct Search<'a> {
     state: &'a State,
     subject: &'a Subject,
     candidate: &'a Candidate,
-    fingerprint: OnceCell<Uuid>,
+    fingerprint: OnceCell<Fingerprint>,
 }
 
 impl<'a> Search<'a> {
@@ -32,10 +49,10 @@ impl<'a> Search<'a> {
     }
 
     /// Whether a client that sends the candidate means this version. It may omit the references.
-    pub(super) fn matches(&self, number: i32, version: &Version) -> bool {
+    fn matches(&self, number: i32, version: &Version) -> bool {
         let (asked, stored) = (&self.candidate.schema, &version.schema);
         (asked.references.is_empty() || asked.references == stored.references)
-            && metadata::is_same(asked.rule_set.as_ref(), stored.rule_set.as_ref())
+            && asked.rule_set == stored.rule_set
             && metadata::finds(asked.metadata.as_ref(), stored.metadata.as_ref(), number)
             && self.has_text(stored)
     }
@@ -43,10 +60,12 @@ impl<'a> Search<'a> {
     /// Whether the candidate and `stored` differ at most in how a registry has printed the text.
     pub(super) fn is_stored_as(&self, stored: &SchemaEntry) -> bool {
         let asked = &self.candidate.schema;
-        asked.references == stored.references && asked.has_contract_of(stored) && self.has_text(stored)
+        (&asked.references, &asked.metadata, &asked.rule_set)
+            == (&stored.references, &stored.metadata, &stored.rule_set)
+            && self.has_text(stored)
     }
 
-    fn has_text(&self, stored: &SchemaEntry) -> bool {
+    pub(super) fn has_text(&self, stored: &SchemaEntry) -> bool {
         let Candidate { schema, parsed, .. } = self.candidate;
         if schema.kind != stored.kind {
             return false;
@@ -55,17 +74,21 @@ impl<'a> Search<'a> {
             return true;
         }
         let parse = || self.state.parse(self.subject.context(), stored, false).ok();
-        let own = self.fingerprint.get_or_init(|| fingerprint(parsed, || schema.text.clone()));
+        let own = self.fingerprint.get_or_init(|| Fingerprint::of(parsed, || schema.text.clone(), true));
         let other = stored.fingerprint.get().or_else(|| {
             let parsed = parse()?;
-            Some(stored.fingerprint.get_or_init(|| fingerprint(&parsed, || parsed.canonical())))
+            Some(
+                stored
+                    .fingerprint
+                    .get_or_init(|| Fingerprint::of(&parsed, || parsed.canonical(), stored.is_legacy)),
+            )
         });
-        other == Some(own)
+        other.is_some_and(|other| own.matches(other))
     }
 
     /// The newest of `versions` that has exactly the candidate, or else the newest that matches it.
     pub(super) fn among<'v>(&self, versions: &[(i32, &'v Version)]) -> Option<(i32, &'v Version)> {
-        let exact = versions.iter().find(|(_, version)| version.schema.is_same(&self.candidate.schema));
+        let exact = versions.iter().find(|(_, version)| version.schema.stored == self.candidate.schema);
         exact.or_else(|| versions.iter().find(|(number, version)| self.matches(*number, version))).copied()
     }
 }

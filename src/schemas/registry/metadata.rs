@@ -77,11 +77,6 @@ pub(super) fn hash(canonical: &Value, hash: &mut Md5) {
     MEMBERS.iter().for_each(|name| hash_texts(&canonical[name], hash));
 }
 
-/// Compares canonical metadata or rule sets. An empty one is the same as none.
-pub(super) fn is_same(one: Option<&Value>, other: Option<&Value>) -> bool {
-    one.filter(|it| !is_empty(it)) == other.filter(|it| !is_empty(it))
-}
-
 /// `earlier` with the members of `later`; `both` combines a member that both have.
 pub(super) fn merged_by(earlier: Value, later: &Value, both: fn(&mut Value, &Value)) -> Value {
     let (Value::Object(mut members), Value::Object(added)) = (earlier, later) else { return later.clone() };
@@ -121,8 +116,8 @@ pub(super) fn finds(asked: Option<&Value>, stored: Option<&Value>, number: i32) 
     };
     let number_in = |metadata| version(metadata).and_then(|text| text.parse::<i32>().ok());
     match (number_in(asked), number_in(stored)) {
-        (None, Some(_)) => is_same(asked, Some(&without_version(stored))),
-        (Some(wanted), None) => wanted == number && is_same(Some(&without_version(asked)), stored),
-        _ => is_same(asked, stored),
+        (None, Some(_)) => without_version(asked) == without_version(stored),
+        (Some(wanted), None) => wanted == number && without_version(asked) == without_version(stored),
+        _ => asked == stored,
     }
 }

@@ -1,5 +1,7 @@
 //! Registration: whether a schema becomes a new version of a subject, and with which id.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value, json};
 
 use super::lookup::Search;
@@ -51,13 +53,13 @@ impl State {
             asked.schema = Stored { kind, text, references, ..asked.schema };
             asked.is_edited = true;
         }
-        self.add_version(&subject, asked, request)
+        self.add_version(&subject, &asked, request)
     }
 
     pub(super) fn add_version(
         &self,
         subject: &Subject,
-        asked: Registration,
+        asked: &Registration,
         request: &Request<'_>,
     ) -> Result<Decision, ApiError> {
         let target = Target {
@@ -68,7 +70,7 @@ impl State {
             earlier: self.versions(subject, false).rev().collect(),
             request,
         };
-        target.decide(&asked)
+        target.decide(asked)
     }
 }
 
@@ -137,13 +139,14 @@ impl<'a> Target<'a> {
         let versions = self.earlier.iter().take(considered).copied();
         let mut versions: Vec<_> = versions.filter(|(_, it)| asked.id.is_none_or(|id| id == it.id)).collect();
         let Wanted::Number(wanted) = asked.version else { return search.among(&versions) };
-        versions.retain(|(number, version)| search.matches(*number, version));
-        match versions[..] {
-            _ if asked.id.is_some() => versions.into_iter().find(|(number, _)| *number == wanted),
-            // The request is a repetition, unless it asks for a further version.
-            [only] if self.next_number() != Ok(wanted) => Some(only),
-            _ => None,
+        if asked.id.is_some() {
+            versions.retain(|(number, _)| *number == wanted);
+            return search.among(&versions);
         }
+        // A number other than the next one repeats a request, unless numbers have told versions of this text apart.
+        let found = search.among(&versions).filter(|_| self.next_number() != Ok(wanted))?;
+        let is_only = || self.earlier.iter().filter(|(_, it)| search.has_text(&it.schema)).count() == 1;
+        (metadata::version(found.1.schema.metadata.as_ref()).is_none() || is_only()).then_some(found)
     }
 
     fn create(&self, asked: &Registration, candidate: Candidate) -> Result<Decision, ApiError> {
@@ -193,7 +196,7 @@ impl<'a> Target<'a> {
             return Ok(id);
         }
         let same =
-            ids.with_guid(candidate.schema.guid()).find(|(_, it)| it.schema.is_same(&candidate.schema));
+            ids.with_guid(candidate.schema.guid()).find(|(_, it)| it.schema.stored == candidate.schema);
         let deleted = || {
             let mut all = self.state.versions(self.subject, true).rev().map(|(_, version)| version);
             all.find(|it| it.is_deleted && it.schema.is_legacy && search.is_stored_as(&it.schema))
@@ -231,7 +234,7 @@ impl<'a> Target<'a> {
     fn tombstones(&self, number: i32, id: i32) -> Vec<Record> {
         let all = self.state.versions(self.subject, true);
         let same = all.filter(|(at, version)| version.is_deleted && version.id == id && *at < number);
-        let mut numbers: std::collections::BTreeSet<_> = same.map(|(at, _)| at).collect();
+        let mut numbers: BTreeSet<_> = same.map(|(at, _)| at).collect();
         if !numbers.is_empty() {
             for referrer in self.state.referrers().filter(|it| it.subject == *self.subject) {
                 numbers.remove(&referrer.number);

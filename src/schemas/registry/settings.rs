@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 use super::names::scopes;
 use super::requests::{Decision, Method, Request};
 use super::{ApiError, Key, Record, State, Subject, metadata, rules};
+use crate::json::compatibility::Policy;
 
 /// A compatibility level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -149,6 +150,12 @@ impl Settings {
         Level::of_name(self.level_name()).unwrap_or(LEVELS[1].1)
     }
 
+    pub(super) fn policy(&self) -> Policy {
+        let is_lenient =
+            self.text("compatibilityPolicy").is_some_and(|it| it.eq_ignore_ascii_case("LENIENT"));
+        if is_lenient { Policy::Lenient } else { Policy::Strict }
+    }
+
     pub(super) fn normalizes(&self, request: &Request<'_>) -> bool {
         request.is_set("normalize") || self.flag("normalize") == Some(true)
     }
@@ -218,7 +225,6 @@ impl State {
             let name = if key == REQUESTED_LEVEL { LEVEL } else { key };
             if value.is_null() {
                 settings.remove(name);
-                answer.insert(key.clone(), Value::Null);
                 continue;
             }
             let why = match accepted(name, value)? {

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use klamm_types::Uuid;
 use serde_json::Value;
 
+use super::lookup::Fingerprint;
 use super::modes::Mode;
 use super::records::{Key, SchemaValue, is_cleared_by, last_deleted_version};
 use super::settings::Settings;
@@ -21,7 +22,7 @@ pub(super) struct SchemaEntry {
     /// Whether an earlier version of klamm may have written it, which printed some schemas differently.
     pub(super) is_legacy: bool,
     /// Computed by the first lookup that needs it.
-    pub(super) fingerprint: OnceLock<Uuid>,
+    pub(super) fingerprint: OnceLock<Fingerprint>,
 }
 
 impl SchemaEntry {

@@ -49,8 +49,15 @@ impl Stored {
     /// Identifies the schema in any registry.
     pub(super) fn guid(&self) -> Uuid {
         let mut hash = self.hash_of_text();
-        self.metadata.iter().for_each(|it| metadata::hash(it, &mut hash));
-        self.rule_set.iter().for_each(|it| rules::hash(it, &mut hash));
+        // The marker tells an empty part from none.
+        if let Some(metadata) = &self.metadata {
+            hash.update([1]);
+            metadata::hash(metadata, &mut hash);
+        }
+        if let Some(rule_set) = &self.rule_set {
+            hash.update([1]);
+            rules::hash(rule_set, &mut hash);
+        }
         Uuid(hash.finalize().into())
     }
 
@@ -78,17 +85,6 @@ impl Stored {
     pub(super) fn with_canonical_contract(self) -> Self {
         let metadata = self.metadata.as_ref().map(metadata::canonical);
         Self { metadata, rule_set: self.rule_set.as_ref().map(rules::canonical), ..self }
-    }
-
-    /// Whether both deserve one id. Equal GUIDs do not prove it: they omit the type, and where one part ends.
-    pub(super) fn is_same(&self, other: &Self) -> bool {
-        (self.kind, &self.text, &self.references) == (other.kind, &other.text, &other.references)
-            && self.has_contract_of(other)
-    }
-
-    pub(super) fn has_contract_of(&self, other: &Self) -> bool {
-        metadata::is_same(self.metadata.as_ref(), other.metadata.as_ref())
-            && metadata::is_same(self.rule_set.as_ref(), other.rule_set.as_ref())
     }
 
     /// Adds its fields to a response or record.

@@ -1,26 +1,59 @@
 //! Scenarios of the API: each request meets the state that the records of those before it have made.
 
+mod identity;
+mod references;
+mod settings;
+
 use serde_json::{Value, json};
 
 use super::{Method, Request, State};
 
-/// A registry in memory.
+const TIMESTAMP_MS: i64 = 1_700_000_000_000;
+
+/// A registry in memory, with its topic as compaction leaves it.
 #[derive(Default)]
-struct Registry(State);
+struct Registry {
+    state: State,
+    topic: Vec<(Vec<u8>, Vec<u8>)>,
+}
 
 impl Registry {
+    fn apply(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.state.apply(key, value, TIMESTAMP_MS);
+        self.topic.retain(|(other, _)| other != key);
+        self.topic.extend(value.map(|value| (key.to_vec(), value.to_vec())));
+    }
+
+    fn restarted(&self) -> Self {
+        let mut restarted = Self::default();
+        self.topic.iter().for_each(|(key, value)| restarted.apply(key, Some(value)));
+        restarted
+    }
+
+    /// The answer to a request that must succeed.
+    #[track_caller]
+    fn must(&mut self, line: &str, body: &Value) -> Value {
+        let (code, answer) = self.ask(line, body);
+        assert_eq!(code, 200, "{line} {body}: {answer}");
+        answer
+    }
+
+    fn delete(&mut self, path: &str) -> u32 {
+        self.code(&format!("DELETE {path}"), &Value::Null)
+    }
+
     /// The status or error code, and the answer.
     fn ask(&mut self, line: &str, body: &Value) -> (u32, Value) {
         let (method, target) = line.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
         let request = Request { method: Method::of_name(method).unwrap(), path, query, body: &body };
-        match self.0.answer(&request) {
+        match self.state.answer(&request) {
             Ok(decision) => {
                 assert!(decision.records.is_empty() || request.is_writing(), "{line} writes");
                 for record in &decision.records {
                     let value = record.value.as_ref().map(|value| value.to_string().into_bytes());
-                    self.0.apply(&record.key.bytes(), value.as_deref(), 7);
+                    self.apply(&record.key.bytes(), value.as_deref());
                 }
                 (200, decision.answer)
             }
@@ -209,13 +242,13 @@ fn a_schema_that_another_registry_wrote_keeps_its_id_and_guid() {
     let value =
         json!({ "id": 7, "md5": "q6urq6urq6urq6urq6urqw==", "schemaType": "PROTOBUF", "schema": text });
     let key = super::Key::Schema { subject: "a".into(), version: 1 };
-    registry.0.apply(&key.bytes(), Some(value.to_string().as_bytes()), 7);
+    registry.apply(&key.bytes(), Some(value.to_string().as_bytes()));
     let (body, guid) =
         (json!({ "schemaType": "PROTOBUF", "schema": text }), "abababab-abab-abab-abab-abababababab");
     assert_eq!(registry.ask("POST /subjects/a", &body).1["id"], 7);
     assert_eq!(
         registry.ask("POST /subjects/a/versions", &body).1,
-        json!({ "id": 7, "version": 1, "guid": guid })
+        json!({ "id": 7, "version": 1, "guid": guid, "schemaType": "PROTOBUF", "schema": text })
     );
     registry.ask("DELETE /subjects/a/versions/1", &Value::Null);
     assert_eq!(registry.get(&format!("/schemas/guids/{guid}")).1["schema"], text);
