@@ -33,7 +33,8 @@ fn ask(address: &str, request: &str) -> String {
 }
 
 pub fn get(address: &str, path: &str) -> (String, String) {
-    let answer = ask(address, &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n"));
+    let answer =
+        ask(address, &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n"));
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     (head.split_whitespace().nth(1).unwrap().to_owned(), body.to_owned())
 }
