@@ -84,7 +84,8 @@ impl Parsed {
                 }
                 None => Ok(()),
             },
-            _ => Ok(()),
+            Self::Protobuf(document) => document.check_fields(),
+            Self::Avro(_) => Ok(()),
         }
     }
 
@@ -93,6 +94,7 @@ impl Parsed {
         Ok(match self {
             Self::Avro(document) if format == "resolved" => Some(document.resolved()?),
             Self::Protobuf(document) if format == "serialized" => Some(document.serialized()),
+            Self::Protobuf(document) if format == "ignore_extensions" => Some(document.without_extensions()),
             _ => None,
         })
     }

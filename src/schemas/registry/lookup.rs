@@ -11,6 +11,7 @@ use super::requests::{Decision, Request};
 use super::state::{SchemaEntry, Version};
 use super::submission::Candidate;
 use super::{ApiError, State, Stored, Subject, metadata};
+use crate::Kind;
 use crate::parsed::Parsed;
 
 /// Hashes of a schema that are equal for texts with the same meaning.
@@ -66,7 +67,7 @@ impl<'a> Search<'a> {
     }
 
     pub(super) fn has_text(&self, stored: &SchemaEntry) -> bool {
-        let Candidate { schema, parsed, .. } = self.candidate;
+        let Candidate { schema, parsed, is_normalized } = self.candidate;
         if schema.kind != stored.kind {
             return false;
         }
@@ -83,7 +84,11 @@ impl<'a> Search<'a> {
                     .get_or_init(|| Fingerprint::of(&parsed, || parsed.canonical(), stored.is_legacy)),
             )
         });
-        other.is_some_and(|other| own.matches(other))
+        let was_stored_as = || match (parsed, (stored.kind == Kind::Protobuf).then(parse).flatten()) {
+            (Parsed::Protobuf(sent), Some(Parsed::Protobuf(old))) => sent.was_stored_as(&old, *is_normalized),
+            _ => false,
+        };
+        other.is_some_and(|other| own.matches(other)) || stored.is_legacy && was_stored_as()
     }
 
     /// The newest of `versions` that has exactly the candidate, or else the newest that matches it.

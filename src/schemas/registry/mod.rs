@@ -23,6 +23,7 @@ mod settings;
 mod state;
 mod stored;
 mod submission;
+mod tags;
 #[cfg(test)]
 mod tests;
 

@@ -129,7 +129,7 @@ impl State {
         Ok(answer.into())
     }
 
-    /// Adds a schema of `context` to a response, as `format` and `referenceFormat` ask for it.
+    /// Adds a schema of `context` to a response, as `format`, `referenceFormat` and `findTags` ask for it.
     pub(super) fn add_schema(
         &self,
         answer: &mut Map<String, Value>,
@@ -148,6 +148,10 @@ impl State {
             shown.references.iter_mut().for_each(|reference| reference.subject = qualified(reference));
         }
         shown.add_to(answer);
+        let tags = request.parameters("findTags");
+        if !tags.is_empty() {
+            answer.insert("schemaTags".into(), self.find_tags(context, schema, &tags)?);
+        }
         Ok(())
     }
 

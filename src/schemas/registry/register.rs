@@ -53,6 +53,7 @@ impl State {
             asked.schema = Stored { kind, text, references, ..asked.schema };
             asked.is_edited = true;
         }
+        self.tag_registration(&subject, &body, &mut asked)?;
         self.add_version(&subject, &asked, request)
     }
 

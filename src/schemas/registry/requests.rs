@@ -140,14 +140,19 @@ impl Request<'_> {
         }
         let steps = self.steps().unwrap_or_default();
         let steps: Vec<&str> = steps.iter().map(String::as_str).collect();
-        matches!(steps[..], ["subjects", _, "versions"] | ["apis", "registry", _, "groups", ..])
+        matches!(
+            steps[..],
+            ["subjects", _, "versions"]
+                | ["subjects", _, "versions", _, "tags"]
+                | ["apis", "registry", _, "groups", ..]
+        )
     }
 
     /// Whether the request may need to parse schemas, which takes time and stack.
     #[must_use]
     pub fn is_parsing(&self) -> bool {
         self.method != Method::Get
-            || ["format", "references"].iter().any(|name| self.parameter(name).is_some())
+            || ["format", "references", "findTags"].iter().any(|name| self.parameter(name).is_some())
     }
 }
 
@@ -162,6 +167,9 @@ impl State {
             (_, ["mode", subject]) => self.mode(subject, request),
             (Method::Post, ["subjects", subject]) => self.look_up(subject, request),
             (Method::Post, ["subjects", subject, "versions"]) => self.register(subject, request),
+            (Method::Post, ["subjects", subject, "versions", version, "tags"]) => {
+                self.change_tags(subject, version, request)
+            }
             (Method::Post, ["compatibility", "subjects", subject, "versions"]) => {
                 self.test_compatibility(subject, None, request)
             }

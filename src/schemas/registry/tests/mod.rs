@@ -3,6 +3,7 @@
 mod identity;
 mod references;
 mod settings;
+mod tags;
 
 use serde_json::{Value, json};
 
