@@ -8,13 +8,53 @@ use std::sync::Arc;
 
 use super::normalize::{join_extends, number, sort_reserved, split};
 use super::source::{constant_text, print};
-use super::tree::{Constant, Field, File, Label, Message, NamedOption, Syntax, camel_case};
+use super::symbols::{Id, Symbols};
+use super::tree::{Constant, Declarations, Field, File, Label, Message, NamedOption, Syntax, camel_case};
 
 /// How the file that is looked up was sent.
 #[derive(Clone, Copy)]
 pub(super) struct Sent {
     pub(super) is_descriptor: bool,
     pub(super) is_normal: bool,
+}
+
+impl Sent {
+    /// Whether options were printed from their decoded values, which have neither an order nor default values.
+    fn was_decoded(self) -> bool {
+        self.is_descriptor || self.is_normal
+    }
+}
+
+/// Protobuf's options that were lost in decoding.
+const NEWER_OPTIONS: [&str; 8] = [
+    "debug_redact",
+    "retention",
+    "targets",
+    "edition_defaults",
+    "features",
+    "feature_support",
+    "unverified_lazy",
+    "deprecated_legacy_json_field_conflicts",
+];
+
+/// Qualifies the type names of a descriptor, as compiling it did.
+pub(super) fn qualify(symbols: &Symbols, package: Id, file: &mut File) {
+    fn visit(symbols: &Symbols, scope: Id, declared: &mut Declarations) {
+        for extend in &mut declared.extends {
+            symbols.qualify(scope, &mut extend.extendee);
+            extend.fields.iter_mut().for_each(|field| symbols.qualify(scope, &mut field.type_name));
+        }
+        for message in declared.messages.iter_mut().map(Arc::make_mut) {
+            let scope = symbols.enter(scope, &message.name);
+            message.all_fields_mut().for_each(|field| symbols.qualify(scope, &mut field.type_name));
+            visit(symbols, scope, &mut message.declared);
+        }
+    }
+    visit(symbols, package, &mut file.declared);
+    let methods = file.services.iter_mut().flat_map(|service| &mut service.methods);
+    for message in methods.flat_map(|method| &mut method.messages) {
+        symbols.qualify(package, &mut message.type_name);
+    }
 }
 
 pub(super) fn common_text(mut file: File, sent: Sent) -> String {
@@ -83,14 +123,15 @@ fn reduce_options(options: &mut Vec<NamedOption>, sent: Sent) {
     if sent.is_descriptor {
         options.retain(super::descriptor::keeps);
     }
+    if sent.was_decoded() {
+        options.retain(|option| option.is_extension || !NEWER_OPTIONS.contains(&option.name.as_str()));
+    }
     options.iter_mut().for_each(|option| reduce(&mut option.value, sent));
     options.retain(|option| !matches!(&option.value, Constant::Map(entries) if entries.is_empty()));
     options.sort_by_cached_key(|option| (option.name.clone(), constant_text(&option.value)));
 }
 
 fn reduce(value: &mut Constant, sent: Sent) {
-    // These were printed from the decoded option, which has neither an order nor default values.
-    let was_decoded = sent.is_descriptor || sent.is_normal;
     match value {
         Constant::Word(_) => {}
         Constant::Number(literal) => {
@@ -108,7 +149,8 @@ fn reduce(value: &mut Constant, sent: Sent) {
         Constant::Part(part) => reduce(&mut part.value, sent),
         Constant::List(items) => {
             items.iter_mut().for_each(|item| reduce(item, sent));
-            if was_decoded && matches!(items.first(), Some(Constant::Map(entry)) if entry.contains_key("key"))
+            if sent.was_decoded()
+                && matches!(items.first(), Some(Constant::Map(entry)) if entry.contains_key("key"))
             {
                 items.sort_by_cached_key(constant_text);
             }
@@ -118,7 +160,7 @@ fn reduce(value: &mut Constant, sent: Sent) {
         }
         Constant::Map(entries) => {
             entries.values_mut().for_each(|value| reduce(value, sent));
-            if was_decoded {
+            if sent.was_decoded() {
                 entries.retain(|_, value| !matches!(value.text(), Some("" | "0" | "false")));
                 entries.sort_keys();
             }

@@ -3,7 +3,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::symbols::{Id, NAME_BYTES_MAX, Symbols};
+use super::symbols::{Id, Symbols};
 use super::tree::{
     Constant, Field, Label, NUMBER_MAX, NamedOption, Syntax, Type, camel_case, scalar, text_of, value_of,
 };
@@ -128,9 +128,9 @@ impl Symbols {
         let (mut key, mut type_name) = (field.key, field.type_name.as_str());
         let (mut kind, mut target) = self.resolve(scope, type_name);
         if let Some(id) = target.filter(|_| key.is_none() && field.label == Some(Label::Repeated))
-            && let Some((entry_key, value)) = self[id].message.as_ref().and_then(|entry| entry.map_entry())
+            && let Some((entry_key, value)) = &self[id].map_entry
         {
-            (key, type_name) = (Some(entry_key), value);
+            (key, type_name) = (Some(*entry_key), value.as_str());
             (kind, target) = self.resolve(id, value);
         }
         let is_proto3 = self.files[file].1.syntax == Some(Syntax::Proto3);
@@ -152,7 +152,7 @@ impl Symbols {
             key,
             kind: if field.group.is_some() || is_delimited { Type::Group } else { kind },
             target,
-            type_name: crate::beginning(type_name, NAME_BYTES_MAX + 1),
+            type_name: type_name.to_owned(),
             oneof,
             is_extension: false,
             has_presence: is_single && (!is_implicit || oneof.is_some() || kind == Type::Message),

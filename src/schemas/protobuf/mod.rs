@@ -124,8 +124,11 @@ impl Document {
     #[must_use]
     pub fn was_stored_as(&self, stored: &Self, is_normal: bool) -> bool {
         let sent = earlier::Sent { is_descriptor: self.is_descriptor, is_normal };
-        let text = |document: &Self| earlier::common_text(document.file_in_form(is_normal), sent);
-        text(self) == text(stored)
+        let mut file = self.file_in_form(is_normal);
+        if self.is_descriptor {
+            earlier::qualify(&self.symbols, self.package, &mut file);
+        }
+        earlier::common_text(file, sent) == earlier::common_text(stored.file_in_form(is_normal), sent)
     }
 
     /// The messages and fields that have tags: the path, whether it is a field, and the tags.

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 
 use super::source::{constant_text, integer};
-use super::symbols::{Id, NAME_BYTES_MAX, Symbols};
+use super::symbols::{Id, Symbols};
 use super::tree::{
-    Constant, Declarations, Extend, Field, File, Label, Message, NamedOption, Range, Ranges, Syntax, scalar,
+    Constant, Declarations, Extend, Field, File, Label, Message, NamedOption, Range, Ranges, Syntax,
 };
 
 /// Names that are not defined stay as they are.
@@ -40,9 +40,7 @@ struct Scope<'a> {
 
 impl Scope<'_> {
     fn qualify(self, name: &mut String) {
-        if let Some(id) = self.symbols.find_type(self.id, name).filter(|_| scalar(name).is_none()) {
-            *name = format!(".{}", self.symbols.full_name(id));
-        }
+        self.symbols.qualify(self.id, name);
     }
 
     fn declarations(self, declared: &mut Declarations) {
@@ -90,11 +88,10 @@ impl Scope<'_> {
             }
             let (_, target) = self.symbols.resolve(self.id, &field.type_name);
             if let Some(id) = target.filter(|_| field.key.is_none())
-                && let Some((key, value)) =
-                    self.symbols[id].message.as_ref().and_then(|entry| entry.map_entry())
+                && let Some((key, value)) = &self.symbols[id].map_entry
             {
-                (field.label, field.key) = (None, Some(key));
-                field.type_name = crate::beginning(value, NAME_BYTES_MAX + 1);
+                (field.label, field.key) = (None, Some(*key));
+                field.type_name.clone_from(value);
                 Self { id, ..self }.qualify(&mut field.type_name);
             } else {
                 self.qualify(&mut field.type_name);

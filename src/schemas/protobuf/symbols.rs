@@ -7,10 +7,15 @@ use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
 
 use super::layout::{EnumLayout, Layout};
-use super::tree::{Declarations, Enum, Field, File, Message};
+use super::tree::{Declarations, Enum, Field, File, Message, Type};
 
 /// For the fully qualified name of a package, message or enum. The normalized text repeats it in every field.
-pub(super) const NAME_BYTES_MAX: usize = 1_024;
+const NAME_BYTES_MAX: usize = 1_024;
+
+/// A type's name that many fields may repeat. One that is too long to be defined is shortened.
+pub(super) fn repeatable(name: &str) -> String {
+    crate::beginning(name, NAME_BYTES_MAX + 1)
+}
 
 /// A package, a type or an extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,6 +35,8 @@ pub(super) struct Symbol {
     /// Whether that file declares it more than once.
     pub(super) is_ambiguous: bool,
     pub(super) message: Option<Arc<Message>>,
+    /// [`Message::map_entry`], which any number of fields may ask for.
+    pub(super) map_entry: Option<(Type, String)>,
     pub(super) enumeration: Option<Arc<Enum>>,
     pub(super) extension: Option<Box<Field>>,
     /// The extensions of a message.
@@ -100,6 +107,7 @@ impl Symbols {
         let was_type = symbol.message.take().is_some() | symbol.enumeration.take().is_some();
         symbol.is_ambiguous = was_type && symbol.file == file;
         symbol.file = file;
+        symbol.map_entry = None;
         Ok(id)
     }
 
@@ -118,7 +126,7 @@ impl Symbols {
             self.all[id.0].enumeration = Some(Arc::clone(one));
         }
         for extend in &declared.extends {
-            let extendee = Arc::from(crate::beginning(&extend.extendee, NAME_BYTES_MAX + 1));
+            let extendee = Arc::from(repeatable(&extend.extendee));
             for field in &extend.fields {
                 let (id, file) = (self.declare(scope, &field.name)?, self.files.len());
                 let symbol = &mut self.all[id.0];
@@ -144,6 +152,7 @@ impl Symbols {
     ) -> Result<(), String> {
         let id = self.declare_type(scope, &message.name)?;
         self.all[id.0].message = Some(Arc::clone(message));
+        self.all[id.0].map_entry = message.map_entry().map(|(key, value)| (key, repeatable(value)));
         let groups = message.all_fields().filter_map(|field| field.group.as_ref());
         self.add(id, &message.declared, message.declared.messages.iter().chain(groups), extensions)
     }
@@ -171,6 +180,13 @@ impl Symbols {
     /// The message or enum that `name` means in `scope`.
     pub(super) fn find_type(&self, scope: Id, name: &str) -> Option<Id> {
         self.find(scope, name, |symbol| symbol.message.is_some() || symbol.enumeration.is_some())
+    }
+
+    /// Makes the name of a message or enum fully qualified, with a leading dot.
+    pub(super) fn qualify(&self, scope: Id, name: &mut String) {
+        if let (_, Some(id)) = self.resolve(scope, name) {
+            *name = format!(".{}", self.full_name(id));
+        }
     }
 
     pub(super) fn find_extension(&self, scope: Id, name: &str) -> Option<Id> {

@@ -82,17 +82,17 @@ pub(super) fn edit(
 }
 
 fn edit_options(options: &mut Vec<NamedOption>, meta: &str, edit: impl FnOnce(&mut Vec<String>)) {
-    let (own, others): (Vec<_>, _) =
+    let (own, others): (Vec<_>, Vec<_>) =
         std::mem::take(options).into_iter().partition(|option| option.name.trim_start_matches('.') == meta);
-    *options = others;
+    options
+        .extend(others.into_iter().map(|option| NamedOption { value: option.value.with_braces(), ..option }));
     let value = merged(own.into_iter().map(|option| option.value).collect());
-    let before = tags_of(value.as_ref());
-    let mut tags = before.clone();
+    let mut tags = tags_of(value.as_ref());
     edit(&mut tags);
     let mut entries = if let Some(Constant::Map(entries)) = value { entries } else { IndexMap::new() };
     if tags.is_empty() {
         entries.shift_remove("tags");
-    } else if tags != before {
+    } else {
         entries.insert("tags".to_owned(), Constant::List(tags.into_iter().map(Constant::Text).collect()));
     }
     if !entries.is_empty() {

@@ -119,8 +119,8 @@ fn the_texts_of_earlier_versions_are_recognized() {
     for (part, other) in [("PII", "PUBLIC"), ("\"aB\"", "\"ab\""), ("reserved 7;", ""), ("string", "bytes")] {
         assert!(!parsed(&source.replace(part, other)).was_stored_as(&parsed(stored), false), "{other}");
     }
-    let with_map = proto3("message M { map<string, int32> all = 1; message N {} }");
-    let descriptor = parsed(&with_map.serialized());
+    let with_map = proto3("message M { map<string, .M.N> all = 1; message N {} }");
+    let descriptor = parsed(&proto3("message M { map<string, N> all = 1; message N {} }").serialized());
     assert!(descriptor.was_stored_as(&with_map, false));
     // A source with the entry written out has other message indexes.
     assert!(!parsed(&descriptor.canonical()).was_stored_as(&with_map, false));

@@ -9,7 +9,7 @@ use crate::exact::Json;
 use crate::protobuf::layout::Member;
 use crate::protobuf::record::{Writer, scalar_bytes};
 use crate::protobuf::source::integer;
-use crate::protobuf::symbols::{Id, NAME_BYTES_MAX, Symbols};
+use crate::protobuf::symbols::{Id, Symbols, repeatable};
 use crate::protobuf::tree::{
     Constant, Declarations, Enum, Field, File, Label, Message, NUMBER_MAX, NamedOption, Range, Ranges,
     Service, Syntax, Type, camel_case, capitalized, keyword, text_of,
@@ -130,7 +130,7 @@ impl Scope<'_> {
 
     fn extensions(self, declared: &Declarations, number: i32, writer: &mut Writer) {
         for extend in &declared.extends {
-            let extendee = crate::beginning(&extend.extendee, NAME_BYTES_MAX + 1);
+            let extendee = repeatable(&extend.extendee);
             extend
                 .fields
                 .iter()

@@ -150,12 +150,13 @@ fn fits_nanos(text: &str) -> bool {
     fraction.bytes().take_while(u8::is_ascii_digit).skip(9).all(|digit| digit == b'0')
 }
 
-/// RFC 3339. The library also takes a time without an offset, which is ambiguous.
+/// RFC 3339. The library also takes a time without an offset, which is ambiguous, and a leap second, as the one before.
 fn timestamp(text: &str) -> Option<(i64, i32)> {
     let zone = text.get(19..)?.trim_start_matches(|one: char| one == '.' || one.is_ascii_digit());
     let is_strict =
         text.as_bytes()[10] == b'T' && matches!(zone.as_bytes(), b"Z" | [b'+' | b'-', _, _, b':', _, _]);
-    let Timestamp { seconds, nanos } = text.parse().ok().filter(|_| is_strict && fits_nanos(text))?;
+    let is_exact = fits_nanos(text) && text.get(17..19) != Some("60");
+    let Timestamp { seconds, nanos } = text.parse().ok().filter(|_| is_strict && is_exact)?;
     TIMESTAMP_SECONDS.contains(&seconds).then_some((seconds, nanos))
 }
 

@@ -10,7 +10,7 @@ use crate::protobuf::tree::{
     Oneof, Range, Ranges, Service, Syntax, key_scalar,
 };
 
-/// For the options of an `extensions` statement with several ranges.
+/// For the options of an `extensions` statement, counted once for each range after the first.
 const REPEATED_BYTES_MAX: usize = 1_024;
 
 /// An error begins with its line and column.
@@ -242,9 +242,9 @@ impl Parser<'_> {
         let at = self.scanner.position();
         let options = if is_reserved { Vec::new() } else { self.scanner.bracketed_options()? };
         // The normalized text and the descriptor repeat the options for each range.
-        if items.len() > 1 && self.scanner.position() - at > REPEATED_BYTES_MAX {
+        if (items.len() - 1).saturating_mul(self.scanner.position() - at) > REPEATED_BYTES_MAX {
             let what = format!(
-                "options that several ranges share are longer than the limit of {REPEATED_BYTES_MAX} bytes"
+                "the ranges repeat more than the limit of {REPEATED_BYTES_MAX} bytes of options; separate them"
             );
             return Err(SyntaxError { at, what });
         }
