@@ -1,4 +1,6 @@
 //! Deletion in two steps: a soft one, after which records can still be read by the id, and a permanent one.
+//!
+//! Some clients compare the messages of these errors, so they are spelled exactly as in Confluent's registry.
 
 use serde_json::{Value, json};
 
@@ -28,7 +30,7 @@ impl State {
         let Some(all) = self.subjects.get(name) else { return Err(ApiError::no_subject(name)) };
         let is_alive = all.values().any(|version| !version.is_deleted);
         if !is_permanent && !is_alive {
-            let what = format!("Subject '{name}' was soft deleted. Set permanent=true to delete permanently");
+            let what = format!("Subject '{name}' was soft deleted.Set permanent=true to delete permanently");
             return Err(ApiError::new(40404, what));
         }
         if is_permanent && is_alive {
@@ -70,7 +72,7 @@ impl State {
         })?;
         if !is_permanent && found.is_deleted {
             let what = format!(
-                "Subject '{name}' Version {version} was soft deleted. Set permanent=true to delete permanently"
+                "Subject '{name}' Version {version} was soft deleted.Set permanent=true to delete permanently"
             );
             return Err(ApiError::new(40406, what));
         }
