@@ -208,7 +208,11 @@ fn pkcs12_error(place: &str, password_key: &str, error: &Pkcs12Error) -> TlsErro
     let convert =
         format!("convert it: openssl pkcs12 -legacy -in {place} -out NEW.pem (add -nokeys for a truststore)");
     let why = match error {
-        Pkcs12Error::MacError(_) | Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => {
+        Pkcs12Error::UnpadError | Pkcs12Error::Pkcs5Error(_) => format!(
+            "{password_key} does not decrypt all of it. If a key has a password of its own, convert it: keytool \
+            -importkeystore -srckeystore {place} -destkeystore NEW.jks -deststoretype JKS"
+        ),
+        Pkcs12Error::MacError(_) => {
             format!("it cannot be opened as PKCS12 with {password_key}: the password is wrong or missing")
         }
         Pkcs12Error::UnsupportedEncryptionScheme | Pkcs12Error::UnsupportedMacAlgorithm => {

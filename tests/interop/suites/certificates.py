@@ -31,11 +31,18 @@ QUICK = "PKCS12 one iteration"
 HOST = "subjectAltName=DNS:localhost"
 SHAPES = {"usual": HOST, "version 1": "", "CA:TRUE": f"{HOST}\n{AUTHORITY}", "common name only": "basicConstraints=CA:FALSE",
           "below an intermediate": HOST, "version 1 below an intermediate": "", "version 1 root": HOST}
+ROOTS = {"version 1 root": "", "root with CA:FALSE": "basicConstraints=CA:FALSE", "root without constraints": "subjectKeyIdentifier=hash",
+         "root without keyCertSign": f"{AUTHORITY}\nkeyUsage=digitalSignature"}
+# Kafka and klamm both refuse these.
+UNFIT = {"root with CA:FALSE": HOST, "root without constraints": HOST, "root without keyCertSign": HOST,
+         "CA:TRUE without digitalSignature": f"{HOST}\n{AUTHORITY}\nkeyUsage=keyCertSign",
+         "for signing code": f"{HOST}\nextendedKeyUsage=codeSigning"}
 
 # The parts of a cell that klamm refuses, each with a word that its message and the manual must have.
 REFUSED = {"rsa1024": "1024", "rsa2560": "2560", "rsa-pss": "RSA-PSS", "ed448": "Ed448", "dsa": "DSA", "secp256k1": "curve",
            "sha1": "sha1", "sha224": "sha224", "md5": "md5", "pss-long-salt": "RSASSA-PSS",
            "PEM pkcs8 SHA1-RC4-128": "RC4", "PEM pkcs8 camellia256": "PBES2", "PKCS12 RC4": "openssl pkcs12"}
+REFUSED_BY_KAFKA = ("md5", "curve", "PBES2")
 
 
 @dataclass(frozen=True)
@@ -66,7 +73,8 @@ def signature_cells() -> list[Cell]:
 
 
 def shape_cells() -> list[Cell]:
-    return [Cell(key, key, shape=shape) for key in ("rsa2048", "p521") for shape in SHAPES if shape != "usual"]
+    fit = [Cell(key, key, shape=shape) for key in ("rsa2048", "p521") for shape in SHAPES if shape != "usual"]
+    return fit + [Cell(shape=shape) for shape in UNFIT]
 
 
 def limit_cells() -> list[Cell]:
@@ -126,7 +134,7 @@ class Matrix:
     def chain(self, cell: Cell, variant: str) -> Path:
         shop, is_of_keytool = self.shop, cell.keystore.startswith("keytool")
         name, owner = {"untrusted": ("stranger", "stranger"), "forged": ("root", "stranger")}.get(variant, ("root", "root"))
-        issuer = shop.root(cell.signer, name, owner, "" if cell.shape == "version 1 root" else AUTHORITY)
+        issuer = shop.root(cell.signer, name, owner, ROOTS.get(cell.shape, AUTHORITY))
         above = [issuer[0]]
         if "intermediate" in cell.shape:
             key = shop.key(cell.signer, "intermediate")
@@ -135,7 +143,7 @@ class Matrix:
         request = (shop.generated(cell.key, cell.keystore.split()[1])[1] if is_of_keytool
                    else shop.request(shop.key(cell.key, "leaf"), "localhost"))
         more = {"expired": "-startdate 20010101000000Z -enddate 20020101000000Z", "misnamed": "-subj /CN=elsewhere"}.get(variant, "")
-        extensions = SHAPES[cell.shape].replace("localhost", "elsewhere" if variant == "misnamed" else "localhost")
+        extensions = (SHAPES | UNFIT)[cell.shape].replace("localhost", "elsewhere" if variant == "misnamed" else "localhost")
         return shop.file(shop.sign(request, issuer, cell.signature, extensions, more), *above)
 
     def java_connects(self, settings: Settings, port: int | None, version: str) -> bool:
@@ -157,7 +165,7 @@ class Matrix:
     def check(self, cell: Cell) -> None:
         shop, self.said = self.shop, ""
         chains = {variant: self.chain(cell, variant) for variant in ("good", "expired", "untrusted", "forged", "misnamed")}
-        root = shop.root(cell.signer, "root", "root", "" if cell.shape == "version 1 root" else AUTHORITY)[0]
+        root = shop.root(cell.signer, "root", "root", ROOTS.get(cell.shape, AUTHORITY))[0]
         # Where Kafka's side presents or trusts the certificate, it gets files that it reads.
         readable = cell.keystore if cell.keystore.startswith("keytool") else QUICK
         of_java = {variant: {**shop.keystore(readable, cell.key, chain), **self.trusts_peer} for variant, chain in chains.items()}
@@ -170,8 +178,8 @@ class Matrix:
             broker = Broker(shop.file(), {"verifies": verifier})
         try:
             by_kafka, by_klamm = {}, {}
-            # The files have no bearing on the version.
-            for version in VERSIONS if (cell.keystore, cell.truststore) == (QUICK, "PEM") else VERSIONS[:1]:
+            # The files have no bearing on the version, but DSA exists only in TLS 1.2.
+            for version in VERSIONS if (cell.keystore, cell.truststore) == (QUICK, "PEM") or cell.key == "dsa" else VERSIONS[:1]:
                 by_kafka[version, "as a broker"] = self.handshake(presenter, verifier, version, by_command=False)
                 by_kafka[version, "as a client"] = self.handshake(verifier, presenter, version, by_command=False)
                 by_klamm[version, "as a broker"] = (self.java_connects(java_verifier, broker.ports.get("presents"), version),
@@ -192,8 +200,13 @@ class Matrix:
         return b"\nok      versions" in run_klamm("check", "-b", f"localhost:{port}", "--timeout", "60s", *properties)[1]
 
     def compare(self, cell: Cell, by_kafka: dict[tuple[str, str], bool], by_klamm: dict[tuple[str, str], tuple[bool, bool]]) -> None:
+        if cell.shape in UNFIT:
+            expect("Kafka accepts it", any(by_kafka.values()), False)
+            expect("klamm accepts it", any(verified for _, verified in by_klamm.values()), False)
+            return
         word = cell.refusal()
         if word:
+            expect("Kafka accepts it", any(by_kafka.values()), word not in REFUSED_BY_KAFKA)
             expect("klamm accepts it in every role", all(map(all, by_klamm.values())), False)
             expect_in("the manual", word.lower(), (ROOT / "docs/certificates.md").read_text().lower())
             if not any(word in line and "openssl " in line for line in self.said.splitlines()):
