@@ -188,7 +188,7 @@ mod tests {
         let text = format!(
             "{NAMES}=f, d,v\n{PREFIX}f.class={PACKAGE}FileConfigProvider\n{PREFIX}f.param.allowed.paths=@/open\n\
             {PREFIX}d.class={PACKAGE}DirectoryConfigProvider\n{PREFIX}d.param.allowed.paths=@/open\n\
-            {PREFIX}v.class={PACKAGE}EnvVarConfigProvider\n{PREFIX}v.param.allowlist.pattern=PAT|CARGO_PKG_.*\n\
+            {PREFIX}v.class={PACKAGE}EnvVarConfigProvider\n{PREFIX}v.param.allowlist.pattern=HOM|PATH.*\n\
             key=${{f:/overridden:a}}"
         );
         let placed = |text: &str| text.replace('@', folder.path().to_str().unwrap());
@@ -205,7 +205,7 @@ mod tests {
             ("<${f:@/open/words:a}|${f:@/open/words:b:c}>", "<sésame|2>"),
             ("${f:@/open/words:b}", "c=${v:PATH}"),
             ("${d:@/open:word}", "one\ntwo\n"),
-            ("${v:CARGO_PKG_NAME}", env!("CARGO_PKG_NAME")),
+            ("${v:PATH}", &std::env::var("PATH").unwrap()),
             ("${other:a} ${v} ${v:", "${other:a} ${v} ${v:"),
         ] {
             assert_eq!(resolved(value, "").as_deref(), Ok(expected));
@@ -222,8 +222,8 @@ mod tests {
             ("${d:@/opener:words}", "allowed.paths"),
             ("${d:@/open:../opener/words}", "file name"),
             ("${d:@/open:none}", "No such file"),
-            ("${v:PATH}", "allowlist.pattern"),
-            ("${v:CARGO_PKG_NONE}", "not found"),
+            ("${v:HOME}", "allowlist.pattern"),
+            ("${v:PATH_OF_NOTHING}", "not found"),
         ] {
             let said = resolved(value, "").unwrap_err();
             assert!(said.starts_with("key: cannot resolve") && said.contains(word), "{value}: {said}");

@@ -42,7 +42,7 @@ UNFIT = {"root with CA:FALSE": HOST, "root without constraints": HOST, "root wit
 REFUSED = {"rsa1024": "1024", "rsa2560": "2560", "rsa-pss": "RSA-PSS", "ed448": "Ed448", "dsa": "DSA", "secp256k1": "curve",
            "sha1": "sha1", "sha224": "sha224", "md5": "md5", "pss-long-salt": "RSASSA-PSS",
            "PEM pkcs8 SHA1-RC4-128": "RC4", "PEM pkcs8 camellia256": "PBES2", "PKCS12 RC4": "openssl pkcs12"}
-REFUSED_BY_KAFKA = ("md5", "curve", "PBES2")
+REFUSED_BY_KAFKA = ("DSA", "md5", "curve", "PBES2")
 
 
 @dataclass(frozen=True)
@@ -178,8 +178,8 @@ class Matrix:
             broker = Broker(shop.file(), {"verifies": verifier})
         try:
             by_kafka, by_klamm = {}, {}
-            # The files have no bearing on the version, but DSA exists only in TLS 1.2.
-            for version in VERSIONS if (cell.keystore, cell.truststore) == (QUICK, "PEM") or cell.key == "dsa" else VERSIONS[:1]:
+            # The format of the files has no bearing on the version.
+            for version in VERSIONS if (cell.keystore, cell.truststore) == (QUICK, "PEM") or cell.refusal() else VERSIONS[:1]:
                 by_kafka[version, "as a broker"] = self.handshake(presenter, verifier, version, by_command=False)
                 by_kafka[version, "as a client"] = self.handshake(verifier, presenter, version, by_command=False)
                 by_klamm[version, "as a broker"] = (self.java_connects(java_verifier, broker.ports.get("presents"), version),
