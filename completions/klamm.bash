@@ -1,4 +1,28 @@
+# Completes the name of a topic, group or cluster. Fails if something else is expected at the cursor.
+_klamm_names() {
+    local line=${COMP_LINE-${COMP_WORDS[*]}} word=${2-${COMP_WORDS[COMP_CWORD]}} program=${COMP_WORDS[0]} endings ending
+    local point=${COMP_POINT-${#line}} variable='[$][{]?([A-Za-z_][A-Za-z0-9_]*)(.*)'
+    type -P -- "$program" > /dev/null || program=klamm
+    endings=$(
+        # klamm expands the variables on the line itself, so that nothing on it is executed.
+        ending=$line
+        while [[ $ending =~ $variable ]]; do
+            ending=${BASH_REMATCH[2]}
+            export "${BASH_REMATCH[1]}"
+        done
+        command "$program" completions bash --line "${line:0:point}" --rest "${line:point}" 2> /dev/null < /dev/null &&
+            echo .
+    ) || return 1
+    COMPREPLY=()
+    while IFS= read -r ending; do
+        COMPREPLY+=("$word$ending")
+    done < <(printf %s "${endings%.}")
+    compopt +o default +o bashdefault 2> /dev/null
+    return 0
+}
+
 _klamm() {
+    _klamm_names "$@" && return 0
     local i cur prev opts cmd
     COMPREPLY=()
     if [[ "${BASH_VERSINFO[0]}" -ge 4 ]]; then
@@ -43,6 +67,9 @@ _klamm() {
             klamm,dump-segment)
                 cmd="klamm__subcmd__dump__subcmd__segment"
                 ;;
+            klamm,get)
+                cmd="klamm__subcmd__get"
+                ;;
             klamm,groups)
                 cmd="klamm__subcmd__groups"
                 ;;
@@ -78,6 +105,9 @@ _klamm() {
                 ;;
             klamm,serve)
                 cmd="klamm__subcmd__serve"
+                ;;
+            klamm,tail)
+                cmd="klamm__subcmd__tail"
                 ;;
             klamm,top)
                 cmd="klamm__subcmd__top"
@@ -293,7 +323,7 @@ _klamm() {
 
     case "${cmd}" in
         klamm)
-            opts="-h -V --help --version serve produce consume pipe work dump-segment verify audit topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
+            opts="-h -V --help --version serve produce consume tail get pipe work dump-segment verify audit topics configs quotas offsets groups metrics transactions schemas registry users acls log-dirs reassign cluster top check bench man completions"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 1 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1269,7 +1299,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__check)
-            opts="-b -d -F -X -h --topic --group --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --topic --group --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1288,14 +1318,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1337,7 +1359,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__add__subcmd__voter)
-            opts="-b -d -F -X -h --directory --listener --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --directory --listener --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1356,14 +1378,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1391,7 +1405,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__elect__subcmd__leaders)
-            opts="-b -d -F -X -h --unclean --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --unclean --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1402,14 +1416,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1437,7 +1443,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__features)
-            opts="-b -d -F -X -h --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1448,14 +1454,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1483,7 +1481,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__id)
-            opts="-b -d -F -X -h --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1494,14 +1492,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1529,7 +1519,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__nodes)
-            opts="-b -d -F -X -h --fail-if-fenced --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --fail-if-fenced --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1540,14 +1530,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1575,7 +1557,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__quorum)
-            opts="-b -d -F -X -h --fail-above --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --fail-above --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1590,14 +1572,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1625,7 +1599,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__remove__subcmd__voter)
-            opts="-b -d -F -X -h --directory --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --directory --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1640,14 +1614,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1675,7 +1641,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__set__subcmd__feature)
-            opts="-b -d -F -X -h --downgrade --unsafe-downgrade --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --downgrade --unsafe-downgrade --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1686,14 +1652,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1721,7 +1679,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__unregister)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1732,14 +1690,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -1933,7 +1883,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --grep --where --raw --unbuffered --uncommitted --control-records --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --grep --where --unbuffered --uncommitted --control-records --skip-damaged --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2071,7 +2021,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -h --files --dir --json --raw --summary --from --to --where --schemas --schemas-user --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --schemas --schemas-user --union-branches --legacy-encoding --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2086,6 +2036,18 @@ _klamm() {
                     return 0
                     ;;
                 -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --format)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -f)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --position)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2122,6 +2084,100 @@ _klamm() {
                     return 0
                     ;;
                 --value-decoder-class)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
+        klamm__subcmd__get)
+            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --partitions)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --partitioner)
+                    COMPREPLY=($(compgen -W "murmur2 crc32 random round-robin" -- "${cur}"))
+                    return 0
+                    ;;
+                --key-encoding)
+                    COMPREPLY=($(compgen -W "text hex base64" -- "${cur}"))
+                    return 0
+                    ;;
+                --format)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -f)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --delimiter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -D)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --key-delimiter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -K)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2493,7 +2549,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__groups__subcmd__reset)
-            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --to-earliest --to-latest --to-current --to-offset --to-datetime --by-duration --execute --dry-run --json --csv --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --execute --json --csv --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2508,18 +2564,6 @@ _klamm() {
                     return 0
                     ;;
                 --from-file)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --to-offset)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --to-datetime)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --by-duration)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2613,7 +2657,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__log__subcmd__dirs__subcmd__move)
-            opts="-b -d -F -X -h --broker --no-wait --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --broker --no-wait --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2628,14 +2672,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2677,7 +2713,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__metrics)
-            opts="-b -d -F -X -h --listen --topics --exclude-topics --groups --exclude-groups --topic-config --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --listen --topics --exclude-topics --groups --exclude-groups --topic-config --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2712,14 +2748,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2963,7 +2991,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -k -p -H -Z -z -a -T -c -b -d -F -X -h --delimiter --key-delimiter --format --json --key --partition --header --timestamp --delay --at --null --keep-partition --compression --acks --partitioner --report --tee --raw --count --schema --key-schema --message --transactional-id --commit-every --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -k -p -H -Z -z -a -T -c -b -d -F -X -h --delimiter --key-delimiter --format --json --key --key-field --timestamp-field --decompress --rate --partition --header --timestamp --delay --at --null --keep-partition --compression --acks --partitioner --report --tee --raw --count --schema --key-schema --message --union-branches --transactional-id --commit-every --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2998,6 +3026,18 @@ _klamm() {
                     return 0
                     ;;
                 -k)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --key-field)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timestamp-field)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --rate)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3299,7 +3339,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__cancel)
-            opts="-b -d -F -X -h --all --execute --preserve-throttles --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --all --execute --preserve-throttles --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3310,14 +3350,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3345,7 +3377,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__plan)
-            opts="-r -q -b -d -F -X -h --replication-factor --decommission --brokers --balance --ignore-racks --quiet --bootstrap --dir --timeout --command-config --help"
+            opts="-r -q -b -F -X -h --replication-factor --decommission --brokers --balance --ignore-racks --quiet --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3375,14 +3407,6 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
                 --timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3407,7 +3431,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__run)
-            opts="-b -d -F -X -h --throttle --preserve-throttles --rollback --no-wait --give-up-after --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --throttle --preserve-throttles --rollback --no-wait --give-up-after --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3430,14 +3454,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3465,7 +3481,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__status)
-            opts="-b -d -F -X -h --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3476,14 +3492,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3591,7 +3599,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__check)
-            opts="-F -X -h --type --reference --normalize --json --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --type --reference --normalize --json --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3602,6 +3610,14 @@ _klamm() {
                     return 0
                     ;;
                 --reference)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3633,12 +3649,20 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__delete)
-            opts="-F -X -h --permanent --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --permanent --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --schemas)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3667,13 +3691,21 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__get)
-            opts="-F -X -h --id --json --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --id --json --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --id)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3705,12 +3737,20 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__list)
-            opts="-F -X -h --deleted --json --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --deleted --json --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --schemas)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3739,7 +3779,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__register)
-            opts="-F -X -h --type --reference --normalize --json --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --type --reference --normalize --json --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3750,6 +3790,14 @@ _klamm() {
                     return 0
                     ;;
                 --reference)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3858,8 +3906,134 @@ _klamm() {
             COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
             return 0
             ;;
+        klamm__subcmd__tail)
+            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --partitions --exit --count --idle --window --color --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
+                COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+                return 0
+            fi
+            case "${prev}" in
+                --lines)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -n)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --since)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --partitions)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -p)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --count)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -c)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --idle)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --window)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
+                --format)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -f)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --delimiter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -D)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --key-delimiter)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -K)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --grep)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --where)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --schemas-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --bootstrap)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --timeout)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -X)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                *)
+                    COMPREPLY=()
+                    ;;
+            esac
+            COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
+            return 0
+            ;;
         klamm__subcmd__top)
-            opts="-i -c -b -d -F -X -h --interval --count --json --bootstrap --dir --timeout --command-config --help"
+            opts="-i -c -b -F -X -h --interval --count --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3886,14 +4060,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4247,7 +4413,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__abort)
-            opts="-b -d -F -X -h --execute --force --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --execute --force --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4258,14 +4424,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4293,7 +4451,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__describe)
-            opts="-b -d -F -X -h --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4304,14 +4462,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4339,7 +4489,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__find__subcmd__hanging)
-            opts="-b -d -F -X -h --broker --longer-than --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --broker --longer-than --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4358,14 +4508,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4393,7 +4535,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__list)
-            opts="-b -d -F -X -h --state --longer-than --pattern --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --state --longer-than --pattern --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4416,14 +4558,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4451,7 +4585,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__producers)
-            opts="-b -d -F -X -h --open --broker --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --open --broker --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4466,14 +4600,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4501,7 +4627,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__terminate)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -F -X -h --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4512,14 +4638,6 @@ _klamm() {
                     return 0
                     ;;
                 -b)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --dir)
-                    COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4561,13 +4679,17 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__users__subcmd__add)
-            opts="-b -d -F -X -h --password-file --mechanism --iterations --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --password-file --generate --client-files --mechanism --iterations --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --password-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --client-files)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4757,13 +4879,17 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__users__subcmd__passwd)
-            opts="-b -d -F -X -h --password-file --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --password-file --generate --client-files --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --password-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --client-files)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4861,7 +4987,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__work)
-            opts="-g -j -D -K -f -e -c -b -d -F -X -h --group --jobs --batch --retry-after --dead-letters --allow-all-failures --delimiter --key-delimiter --format --json --exit --count --bootstrap --dir --timeout --command-config --help"
+            opts="-g -j -D -K -f -e -c -b -d -F -X -h --group --jobs --batch --job-timeout --retry-after --dead-letters --allow-all-failures --delimiter --key-delimiter --format --json --exit --count --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4884,6 +5010,10 @@ _klamm() {
                     return 0
                     ;;
                 --batch)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --job-timeout)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

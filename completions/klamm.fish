@@ -29,6 +29,8 @@ complete -c klamm -n "__fish_klamm_needs_command" -s V -l version -d 'Print vers
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "serve" -d 'Run a broker until SIGTERM or SIGINT'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "produce" -d 'Send records from standard input or files to a topic'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "consume" -d 'Consume records from topics and print them'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "tail" -d 'Print the last records of topics, and follow them'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "get" -d 'Print the newest value of a key'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "pipe" -d 'Transform records from one topic to another with any program, exactly once'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program for each record of a topic: a job queue with retries and a dead-letter queue'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Print the contents of segments and other files of a log directory'
@@ -76,6 +78,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -s D -l delimiter -
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s K -l key-delimiter -d 'The delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s f -l format -d 'Parse records using a format string: %k key, %v value, %K %V their lengths, %T timestamp, %H %h{…} headers; \'json\' is the same as --json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The key for records that have none' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value, such as .user; any jq expression is allowed. A record without the field is an error, unless it has a key of its own or -k is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field of the JSON value, such as .ts: ISO 8601, or epoch seconds, milliseconds, microseconds or nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l rate -d 'Send at most this many records per second, or this much input with a unit of bytes: 100, 10/m, 1MB, 64KiB/s' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s p -l partition -d 'Send every record to this partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'Add a header to every record; without \'=\' its value is null. May be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none: ISO 8601, epoch seconds or milliseconds, 09:30, -15m' -r
@@ -99,17 +104,19 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas -d 'Sche
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json -d 'Read one JSON object per line, as printed by \'consume --json\' and \'kcat -J\'. --report then prints JSON too'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress input that is compressed with gzip or zstd; uncompressed input is read as it is'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition given in the input (--json, or %p in -f)'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the topic, partition and offset of every acknowledged record'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Copy each record of the input to standard output as it is sent'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, do not escape control characters on a terminal'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Join this consumer group: start at its committed offsets, and commit the offsets of printed records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l commit -d 'With -g, when to commit: after records are printed (at least once), before (at most once), or never' -r -f -a "after\t''
@@ -129,7 +136,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas -d 'Sche
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -137,11 +144,74 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a clie
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s Z -l null -d 'Print NULL for a null key or value'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Also print control records (transaction markers)'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l skip-damaged -d 'Print every intact batch up to the current end, list the offsets that are lost, and exit with 3 if there are any. With -b, only the corrupt batches that the broker sends or reports are detected'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the keys and values of internal topics as JSON: __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N records that pass the filters; +N starts at the Nth offset of each partition [default: 10, or all with --since]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Print only records with a timestamp at or after TIME: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Read only these partitions of the topics that do not list their own: 0,2-4' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l idle -d 'Stop if no record arrives for this long' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l window -d 'When following several partitions, hold each record for up to this long, so that older ones can precede it' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors; auto respects NO_COLOR, and always also gives a pipe the format for terminals' -r -f -a "auto\t''
+always\t''
+never\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s f -l format -d 'Print records using a format string; \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d 'The delimiter to print after each record; may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Print only records that match [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Print only records that satisfy this jq condition, such as .amount > 100 and .country == "DE". Its input is the value, which must be JSON or decoded by --schemas; $key, $topic, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics instead of following them'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s Z -l null -d 'Print NULL for a null key or value'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s p -l partitions -d 'Search these partitions: 0,2-4' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l partitioner -d 'The producer\'s partitioner: murmur2 (as in the Java client), crc32 (as in librdkafka); with random or round-robin, all partitions are searched' -r -f -a "murmur2\t''
+crc32\t''
+random\t''
+round-robin\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l key-encoding -d 'How KEY is written' -r -f -a "text\t''
+hex\t''
+base64\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s f -l format -d 'Print records using a format string; \'json\' is the same as --json' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s D -l delimiter -d 'The delimiter to print after each record; may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s a -l all -d 'Print every record of the key, oldest first, including tombstones'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s A -l all-partitions -d 'Search all partitions; the record with the highest timestamp is the newest'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s Z -l null -d 'Print NULL for a null key or value'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l json -d 'Print one JSON object per line; bytes that are not UTF-8 are base64-encoded'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l json-values -d 'Like --json, but print a value that is a JSON object, array, number or boolean as JSON instead of as a string. \'klamm produce --json\' reads it back'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l uncommitted -d 'Also consider records of open and aborted transactions (isolation.level=read_uncommitted)'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l batch -d 'The maximum number of records for one run of the command' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l every -d 'Collect records for this long before running the command; by default it runs as soon as records are available' -r
@@ -153,7 +223,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s f -l format -d 'The
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdin -d 'The format of the command\'s input only: a format string, or json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l stdout -d 'The format of the command\'s output only: a format string, or json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s z -l compression -d 'The compression codec: none, gzip, snappy, lz4 or zstd' -r
-complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -165,13 +235,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s h -l help -d 'Print
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s g -l group -d 'The share group that tracks completed jobs and distributes the rest among workers' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s j -l jobs -d 'Run up to N commands concurrently' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'The maximum number of records for one run of the command; its exit code applies to all of them. A record on its last delivery is always run alone' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l job-timeout -d 'Terminate a run of the command that takes longer than this, and release its records as for any failure. Its process group gets SIGTERM, and SIGKILL 2 seconds later [default: no limit]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'How long to hold a failed record before releasing it; other records are processed in the meantime' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary. The setting persists. By default, brokers require the name to begin with dlq' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d 'The delimiter after each record; may be empty' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s K -l key-delimiter -d 'Pass the key too, with this delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Pass records using a format string, as for \'klamm consume -f\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s c -l count -d 'Stop after N deliveries' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -180,11 +251,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -l allow-all-failures 
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l json -d 'Pass one JSON object per line, including key, headers and timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the existing records are finished, except for delayed records that are not yet due, and print a summary to stderr. Waits up to 75 seconds for records held by other workers'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l files -d 'Like PATH, but separated by commas' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l files -d 'Files or directories, separated by commas' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s d -l dir -d 'The log directory to read [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s f -l format -d 'Print the committed records of intact batches using a format string; see \'klamm consume\'' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l position -d 'Start at the batch, or the damaged range, that contains this byte of the file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Show only records before this offset or time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration or --print-data-log, show only records that satisfy this jq condition; see \'klamm consume\'' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see \'klamm consume\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-bytes -d 'Read at most this many bytes of each log' -r
@@ -194,6 +267,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l value-decod
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l json -d 'Print one JSON object per batch, or per record with --deep-iteration or --print-data-log; in that case a directory is expanded to its logs only'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l raw -d 'Do not escape control characters on a terminal; they are never escaped in pipes and files'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 'Print a table of segments instead of their contents'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l batches -d 'Print a table of batches that fits 80 columns'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position selects the batch [default: the first damaged one, or else the first]'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch, at which \'klamm verify --repair\' would continue'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l deep-iteration -d 'Show the records in each batch'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l print-data-log -d 'Show records with their keys and values'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l skip-record-metadata -d 'Show only the keys and values of records, and omit control records'
@@ -206,7 +284,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l share-group
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l remote-log-metadata-decoder -d 'Decode the log as __remote_log_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s d -l dir -d 'A log directory to check; repeat for several disks [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand verify" -s b -l bootstrap -d 'Compare the replicas in this cluster' -r
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -s b -l bootstrap -d 'Compare the replicas in this cluster: bootstrap servers, or @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s j -l threads -d 'The number of threads [default: the number of cores]; with -b, the number of partitions compared concurrently [default: 8]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With -b, fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -220,7 +298,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand audit" -l consumer -d 'Show 
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l until -d 'Show only minutes before this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l grace -d 'How long a minute stays open after it ends' -r
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -235,7 +313,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "alter" -d 'Add partitions to topics'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "delete" -d 'Delete topics and all their records'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -244,7 +322,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: topic, id, partitions, replication_factor, internal'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -261,7 +339,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s r -l replication-factor -d 'Number of replicas of each partition [default: the broker\'s default.replication.factor]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l replica-assignment -d 'Brokers of each partition: 1:2,2:3 puts partition 0 on brokers 1 and 2, partition 1 on 2 and 3' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l config -d 'Set a topic configuration; may be repeated. Durations and sizes accept units: 7d, 1GiB' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -273,7 +351,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s p -l partitions -d 'New number of partitions; it can only increase' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l replica-assignment -d 'Brokers of each new partition: 1:2,2:3' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -283,7 +361,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -297,7 +375,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "get" -d 'Show configuration values and their sources'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "set" -d 'Set configuration values without restarting brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and not __fish_seen_subcommand_from get set unset" -f -a "unset" -d 'Remove configuration overrides, so that the broker\'s setting or the default applies again'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -305,7 +383,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s a -l all -d 'Include keys that have their default value'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line, with synonyms and documentation'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -313,7 +391,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -325,14 +403,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "list" -d 'List quotas'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "set" -d 'Set quotas. They take effect immediately'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -f -a "unset" -d 'Remove quotas'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per quota: entity, quota, value'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -340,7 +418,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, quota, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -352,14 +430,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "get" -d 'Look up the start or end offsets of partitions, or the offsets at a time'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -f -a "trim" -d 'Delete all records before an offset. This cannot be undone'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l at -d 'earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -378,14 +456,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -f -a "export" -d 'Print the committed offsets of groups, for a backup or to copy them to another cluster'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l state -d 'Only groups in these states: stable, empty, dead, preparing-rebalance, …' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l type -d 'Only groups of these types: classic, consumer, share, streams, or simple (offsets committed without group membership)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: group, type, state, protocol_type, coordinator'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -393,7 +471,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l all -d 'All groups'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per group'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -404,7 +482,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l topic -d 'Only these topics and partitions; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l fail-above -d 'Exit with 4 if a group\'s lag exceeds this number of records or this time (30s, 5m), or is unknown; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat until interrupted or until the lag exceeds --fail-above' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -415,25 +493,18 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to -d 'New position: earliest, latest, current, an offset, or a time such as @2026-01-01T00:00:00Z or @-15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l shift-by -d 'Shift the offsets by this many records; negative values move back' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l from-file -d 'Read the offsets from the output of \'klamm groups export\' or from Kafka\'s CSV; - is standard input' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-offset -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-datetime -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l by-duration -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l all-topics -d 'All partitions for which the group has committed offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l share -d 'If the group does not exist, create it as a share group, for \'klamm work\''
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-earliest
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-latest
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l to-current
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l execute -d 'Commit the offsets; without this, only show what would change'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l dry-run -d 'Kafka\'s flag for the default behavior without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l csv -d 'Print Kafka\'s CSV format: topic,partition,offset'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -441,7 +512,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the groups; without this, only show what would be deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -450,7 +521,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l topic -d 'Only these topics and partitions; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -465,8 +536,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-topics -
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l groups -d 'Only groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-groups -d 'Exclude groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topic-config -d 'Also export this configuration key for each topic; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -481,31 +551,27 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and not __fish
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l state -d 'Only ids in this state; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l longer-than -d 'Only transactions that have been open for longer than this; requires Kafka 3.8 or later' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l pattern -d 'Only ids that match this regular expression in full' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: id, state, producer_id, coordinator'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per line: id, state, producer_id, producer_epoch, coordinator, timeout_ms, started, partitions'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l broker -d 'Query the replicas on this broker instead of the leaders' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l open -d 'Only producers with an open transaction'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -l json -d 'Print one JSON object per line: topic, partition, producer_id, producer_epoch, coordinator_epoch, last_sequence, last_timestamp, start_offset'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from producers" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -514,15 +580,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l broker -d 'Check only the replicas on this broker, using its own producer state' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l longer-than -d 'Maximum transaction timeout (the brokers\' transaction.max.timeout.ms)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions producers\''
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -536,6 +600,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen_subcommand_from list get register check delete" -f -a "register" -d 'Register a schema, or check its compatibility; exit 4 if the check fails'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen_subcommand_from list get register check delete" -f -a "check" -d 'Register a schema, or check its compatibility; exit 4 if the check fails'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen_subcommand_from list get register check delete" -f -a "delete" -d 'Soft-delete a subject or one of its versions. Records remain readable until it is deleted again with --permanent'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -544,6 +609,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per version'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l id -d 'Look up the schema by the id that records carry' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -552,6 +618,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l reference -d 'A reference to another schema; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -561,6 +628,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l reference -d 'A reference to another schema; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -568,6 +636,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l normalize -d 'Normalize the schema, so that the order of its properties does not matter'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l json -d 'Print the registry\'s response as one JSON object'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -579,7 +648,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand registry" -l advertise -d 'H
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l certificate -d 'Enable TLS with the certificate in this file, PEM or PKCS12' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l key -d 'The certificate\'s private key, if it is in a separate file' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l topic -d 'Topic that stores the schemas' -r
-complete -c klamm -n "__fish_klamm_using_subcommand registry" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand registry" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -592,14 +661,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_s
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "add" -d 'Add a user. The password is prompted for or read from a file'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "passwd" -d 'Change a user\'s password. Authenticated connections stay open'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and not __fish_seen_subcommand_from list describe add passwd delete" -f -a "delete" -d 'Delete users, so that they can no longer authenticate. Authenticated connections stay open'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: user, mechanisms'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -607,23 +676,27 @@ complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -l json -d 'Print one JSON object per line: user, mechanisms'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from describe" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l password-file -d 'Read the password from the first line of a file; - is standard input' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l client-files -d 'Write client-USER.properties and librdkafka-USER.properties into DIR, with the user\'s credentials and this command\'s address and trusted certificates' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l mechanism -d 'SASL mechanisms to create credentials for' -r -f -a "SCRAM-SHA-256\t''
 SCRAM-SHA-512\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l iterations -d 'SCRAM iteration count; higher values slow down password guessing, and each authentication too' -r
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -l generate -d 'Generate a random password, which only the client files will contain'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from add" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l password-file -d 'Read the password from the first line of a file; - is standard input' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l client-files -d 'Write client-USER.properties and librdkafka-USER.properties into DIR, with the user\'s credentials and this command\'s address and trusted certificates' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -l generate -d 'Generate a random password, which only the client files will contain'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from passwd" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -638,7 +711,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "revoke" -d 'Remove ACLs'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "can" -d 'Check whether a principal is authorized for an operation, and show why. Exit 4 if it is not'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -f -a "of" -d 'Show the effective permissions of a principal'
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -646,7 +719,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l host -d 'Apply only to this client address or CIDR range; may be repeated [default: any address]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -654,7 +727,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from allow" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l host -d 'Apply only to this client address or CIDR range; may be repeated [default: any address]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -662,7 +735,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, added'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from deny" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l host -d 'Only ACLs for this client address or CIDR range' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -672,7 +745,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l host -d 'Client address [default: an address that no ACL names]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -680,7 +753,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l json -d 'Print one JSON object per line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l host -d 'Client address [default: an address that no ACL names]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -688,7 +761,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -l json -d 'Print one JSON object per line: operation, resource_type, resource_name, pattern_type, principal, allowed, by, reason'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from of" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l broker -d 'Only these brokers [default: all]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -698,8 +771,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and not __fish_seen_subcommand_from move" -a "move" -d 'Move partitions to another log directory of their broker, without interrupting clients'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l broker -d 'Broker whose replicas to move; required if a partition has several replicas' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -714,8 +786,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s r -l replication-factor -d 'Change the number of replicas of each partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l decommission -d 'Move all replicas away from this broker; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l brokers -d 'Use these brokers only [default: all]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -726,8 +797,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l throttle -d 'Limit reassignment traffic to this many bytes per second on each broker' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l rollback -d 'First save the current assignment to a new file, as reassignment JSON that restores it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l give-up-after -d 'Stop waiting after this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -735,15 +805,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l no-wait -d 'Do not wait for completion; throttles then remain in place'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l json -d 'Print one JSON object per line for each completed partition: topic, partition, replicas, moved'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -l json -d 'Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -762,24 +830,21 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "set-feature" -d 'Upgrade or downgrade a feature for the whole cluster'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "elect-leaders" -d 'Move leadership back to the preferred leaders'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "unregister" -d 'Unregister a broker that has been removed permanently'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l fail-if-fenced -d 'Exit with 4 if a broker is fenced'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l json -d 'Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l json -d 'Print one JSON object: cluster'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l fail-above -d 'Exit with 4 if a voter lags by more than this many records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -787,31 +852,27 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from quorum" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l directory -d 'Directory id, as shown by \'klamm cluster quorum\' [default: the observer\'s current directory id]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l listener -d 'Address of its controller listener; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -l json -d 'Print one JSON object: node, directory, voter'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from add-voter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l directory -d 'Directory id [default: the voter\'s current directory id]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l execute -d 'Remove the voter; without this, only show what would change'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l json -d 'Print one JSON object: node, directory, voter'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -l json -d 'Print one JSON object per line: feature, level, min, max, brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -820,8 +881,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l execute -d 'Apply the change; without this, the controller only validates it'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l json -d 'Print one JSON object per line: feature, level, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -829,8 +889,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l execute -d 'Run the election; required only with --unclean, which may lose records'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l json -d 'Print one JSON object per line for each partition whose leader changed: topic, partition, elected'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -839,8 +898,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s i -l interval -d 'Refresh interval' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s c -l count -d 'Print this many refreshes and exit, without taking over the terminal' -r
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand top" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand top" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -848,8 +906,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand top" -l json -d 'Print one J
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Also check a topic: its leaders, and your permission to read or write it; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l group -d 'Also check a consumer group; the topics must then be readable' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed [env: KLAMM_DIR]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -867,7 +924,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from produce" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -887,7 +944,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from consume" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -906,7 +963,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from latency" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -924,7 +981,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from transactions" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -939,7 +996,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from share" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -956,7 +1013,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l warm-up -d 'How long to run before measuring' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l warm-memory -d 'First touch and release this much memory; on virtual machines, first-touch page faults can cost more than the broker itself' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l pid -d 'Report the CPU time and memory of this broker process; may be repeated' -r
-complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s b -l bootstrap -d 'Bootstrap servers, or unix:PATH [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s d -l dir -d 'Benchmark an in-process broker on this log directory [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l timeout -d 'Fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -964,4 +1021,25 @@ complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -l json -d 'Print one JSON object'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and __fish_seen_subcommand_from connect" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand man" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand completions" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand completions" -s h -l help -d 'Print help (see more with \'--help\')'
+
+# Finds the names of the topics, groups or clusters at the cursor. Fails if something else is expected there.
+function __fish_klamm_has_names
+    set -l line (commandline -cp | string collect)
+    set -l program (commandline -op)[1]
+    command -q -- $program; or set program klamm
+    # klamm expands the variables on the line itself, so that nothing on it is executed.
+    set -l variables
+    for name in (string match -ra -- '(?<=\$)[A-Za-z_]\w*' "$line")
+        set -q $name; and set -a variables "$name=$$name"
+    end
+    set -g __fish_klamm_names (env $variables $program completions fish --line "$line" 2>/dev/null </dev/null)
+end
+
+complete -c klamm -n __fish_klamm_has_names -f -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l audit -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l dead-letters -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l group -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l topic -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -s b -l bootstrap -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -s g -l group -x -a '$__fish_klamm_names'
