@@ -73,6 +73,7 @@ mod replication;
 mod retention;
 mod rights;
 mod saved_files;
+mod schema_values;
 mod serving;
 mod settings_in_force;
 mod share_groups;

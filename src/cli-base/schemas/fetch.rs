@@ -21,12 +21,24 @@ impl Registry {
     /// The registry's response for `id`, preferably from a context in which `subject` has that id.
     pub(super) async fn by_id(&self, id: SchemaId, subject: &str) -> anyhow::Result<Value> {
         let kind = if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" };
-        let path = format!("/schemas/{kind}/{id}?referenceFormat=qualified");
-        match self.request("GET", &format!("{path}&subject={}", percent_encode(subject)), None).await {
-            // Some registries take the subject as a filter.
-            Err(error) if is_unknown_id(&error) => self.request("GET", &path, None).await,
-            response => response,
+        let path = format!("/schemas/{kind}/{id}");
+        let mut query = format!("?referenceFormat=qualified&subject={}", percent_encode(subject));
+        let mut response = self.request("GET", &format!("{path}{query}"), None).await;
+        // Some registries take the subject as a filter.
+        if response.as_ref().is_err_and(is_unknown_id) {
+            query.clear();
+            response = self.request("GET", &path, None).await;
         }
+        let mut response = response?;
+        // References are relative to the schema's context, which older registries reveal only in its versions.
+        if kind == "ids"
+            && response["subject"].is_null()
+            && !references(&response).is_empty()
+            && let Ok(versions) = self.request("GET", &format!("{path}/versions{query}"), None).await
+        {
+            response["subject"] = versions[0]["subject"].clone();
+        }
+        Ok(response)
     }
 
     /// Parses the schema in a response of the registry, fetching its references.

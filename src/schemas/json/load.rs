@@ -431,6 +431,9 @@ impl Loader<'_> {
                 return Ok(array);
             }
             (_, every) => {
+                if every.is_some() && array.beyond == Additional::Forbidden {
+                    array.beyond = Additional::Allowed;
+                }
                 array.every =
                     every.map(|every| self.add(every, document, &format!("{path}/items"))).transpose()?;
                 return Ok(array);

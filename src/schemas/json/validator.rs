@@ -85,6 +85,12 @@ impl Validator {
         self.chain * (1 + value.depth()) > SHALLOW_LEVELS_MAX
     }
 
+    /// Faster than [`Self::check`], but without its limits on depth.
+    #[must_use]
+    pub fn is_valid(&self, value: &Json) -> bool {
+        self.compiled.is_valid(value)
+    }
+
     pub fn check(&self, value: &Json) -> Result<(), Unwritable> {
         let depth = 1 + value.depth();
         if self.chain * depth > LEVELS_MAX {
@@ -94,7 +100,7 @@ impl Validator {
             );
             return Err(Unwritable::new(String::new(), why));
         }
-        if self.compiled.is_valid(value) {
+        if self.is_valid(value) {
             return Ok(());
         }
         let steps_max = (EXPLAINING_STEPS.0 + 10 * value.size()).min(EXPLAINING_STEPS.1);

@@ -45,6 +45,7 @@ pages! {
     queues: "docs/queues.md",
     recovery: "docs/recovery.md",
     schemas: "docs/schemas.md",
+    avro_and_json_schema: "docs/avro-and-json-schema.md",
     security: "docs/security.md",
     tailing: "docs/tailing.md",
     tour: "docs/tour.md",

@@ -1,0 +1,122 @@
+//! Exact values, unions, contexts and older records in `produce` and `consume`.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use crate::ports::free_port;
+use crate::serving::{Said, Serving, klamm, run};
+
+/// A broker with a registry.
+struct Shell {
+    broker: Serving,
+    url: String,
+    files: TempDir,
+}
+
+impl Shell {
+    fn start() -> Self {
+        let address = format!("127.0.0.1:{}", free_port());
+        let broker = Serving::start(&["--registry", &address]);
+        Self { broker, url: format!("--schemas=http://{address}"), files: tempfile::tempdir().unwrap() }
+    }
+
+    fn with_file(&self, words: &[&str], name: &str, content: &[u8]) -> Said {
+        fs::write(self.files.path().join(name), content).unwrap();
+        let address = self.broker.address();
+        run(klamm()
+            .current_dir(&self.files)
+            .args(words)
+            .args([name, &self.url])
+            .env("KLAMM_BOOTSTRAP", address))
+    }
+
+    fn register(&self, subject: &str, file: &str, schema: &str, more: &[&str]) {
+        self.with_file(&[&["schemas", "register", subject], more].concat(), file, schema.as_bytes()).well();
+    }
+
+    fn produce(&self, words: &[&str], lines: &str) -> Said {
+        self.with_file(&[&["produce"], words].concat(), "records", lines.as_bytes())
+    }
+
+    fn consume(&self, words: &[&str]) -> String {
+        self.broker.ask(&[&["consume", "-e", &self.url], words].concat()).well()
+    }
+}
+
+fn record(name: &str, field: &str, kind: &str) -> String {
+    format!(r#"{{"type":"record","name":"{name}","fields":[{{"name":"{field}","type":{kind}}}]}}"#)
+}
+
+#[test]
+fn decimals_keep_their_digits_and_are_compared_as_numbers() {
+    let shell = Shell::start();
+    let decimal = r#"["null",{"type":"bytes","logicalType":"decimal","precision":20,"scale":4}]"#;
+    shell.register("t-value", "a.avsc", &record("Sale", "amount", decimal), &[]);
+    let lines = |amounts: &[&str]| {
+        amounts.iter().map(|it| format!("{{\"amount\":{it}}}\n")).collect::<Vec<_>>().concat()
+    };
+    shell.produce(&["t", "--schema=t-value"], &(lines(&["5", "\"500.00\""]) + "\n")).well();
+    shell.produce(&["t", "--schema=t-value", "--json"], r#"{"value":{"amount":1234567890123.4567}}"#).well();
+    let [small, large, long] = [r#""5.0000""#, r#""500.0000""#, r#""1234567890123.4567""#];
+    for (condition, expected) in [
+        (".amount > 100", &[large, long][..]),
+        (".amount < 100", &[small]),
+        ("(.amount | tonumber) == 5", &[small]),
+        (".amount == 1234567890123.4567", &[long]),
+        (".amount == 1234567890123.4568", &[]),
+    ] {
+        assert_eq!(shell.consume(&["t", "--where", condition]), lines(expected), "{condition}");
+    }
+    let named = shell.consume(&["t", "--union-branches", "--where", ".amount < 100"]);
+    assert_eq!(named, lines(&[r#"{"bytes":"5.0000"}"#]));
+    let said = shell.produce(&["t", "--schema=t-value"], &lines(&["1", "\"-\""])).failed(1);
+    assert!(said.contains("records:2: .amount: a decimal number is expected"), "{said}");
+}
+
+#[test]
+fn json_numbers_and_union_branches_survive_a_copy() {
+    let shell = Shell::start();
+    shell.register("json", "a.json", r#"{"items":{"multipleOf":0.01}}"#, &[]);
+    let events = format!("[{},{}]", record("Created", "id", r#""int""#), record("Deleted", "id", r#""int""#));
+    shell.register("avro", "a.avsc", &events, &[]);
+    for (name, line) in [("json", "[123456789012345678.90,1e400]\n"), ("avro", "{\"Deleted\":{\"id\":1}}\n")]
+    {
+        let copy = format!("{name}-copy");
+        shell.produce(&[name, "--schema", name], line).well();
+        let records = shell.consume(&[name, "--json", "--union-branches"]);
+        shell.produce(&[&copy, "--schema", name, "--json", "--union-branches"], &records).well();
+        assert_eq!(shell.consume(&[&copy, "--union-branches"]), line);
+    }
+}
+
+#[test]
+fn a_topic_is_read_with_the_schemas_of_its_subjects_context() {
+    let shell = Shell::start();
+    for (context, field) in [("", "plain"), (":.team:", "team")] {
+        shell.register(&format!("{context}part"), "a.avsc", &record("Part", field, r#""string""#), &[]);
+        let schema = record("Whole", field, r#""Part""#);
+        shell.register(&format!("{context}{field}-value"), "a.avsc", &schema, &["--reference=Part=part:1"]);
+        let line = format!("{{\"{field}\":{{\"{field}\":\"hi\"}}}}\n");
+        let said = shell.produce(&[field, "--schema", &format!("{context}{field}-value")], &line);
+        assert!(!said.err.contains("/contexts/"), "{said:?}");
+        assert_eq!(shell.consume(&[field]), line);
+    }
+    let both = shell.consume(&["^(plain|team)$"]);
+    assert!(both.contains(r#"{"plain":"hi"}"#) && both.contains(r#"{"team":"hi"}"#), "{both}");
+
+    let said = shell.produce(&["other", "--schema=:.team:part"], r#"{"team":"hi"}"#);
+    assert!(said.err.contains("add /contexts/.team to"), "{said:?}");
+    let read = shell.broker.ask(&["consume", "other", "-e", &format!("{}/contexts/.team", shell.url)]);
+    assert_eq!(read.well(), "{\"team\":\"hi\"}\n");
+}
+
+#[test]
+fn bytes_that_older_releases_wrote_with_a_length_are_read_on_request() {
+    let shell = Shell::start();
+    shell.register("t-value", "a.avsc", r#""bytes""#, &[]);
+    shell.produce(&["t", "-D", ""], "\0\0\0\0\x01\x06old").well();
+    shell.produce(&["t", "--schema=t-value"], r#""new""#).well();
+    assert_eq!(shell.consume(&["t"]), "\"\\u0006old\"\n\"new\"\n");
+    assert_eq!(shell.consume(&["t", "--legacy-encoding"]), "\"old\"\n\"new\"\n");
+}
