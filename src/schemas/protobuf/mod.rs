@@ -41,13 +41,22 @@ fn invalid(what: String) -> Invalid {
     Invalid::new("", what)
 }
 
+fn descriptor_bytes(text: &str) -> Option<Vec<u8>> {
+    STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')).ok()
+}
+
+/// Whether a valid schema is a descriptor in base64. A source has characters that base64 lacks.
+pub(crate) fn is_descriptor(text: &str) -> bool {
+    descriptor_bytes(text).is_some()
+}
+
 /// The file in a source or a descriptor, and whether it is a descriptor. An error begins with `name`.
 fn read(name: &str, text: &str) -> Result<(Arc<File>, bool), Invalid> {
     let error = match source::parse(text) {
         Ok(file) => return Ok((Arc::new(file), false)),
         Err(error) => error,
     };
-    let Ok(bytes) = STANDARD_NO_PAD.decode(text.trim().trim_end_matches('=')) else {
+    let Some(bytes) = descriptor_bytes(text) else {
         return Err(invalid(format!("{name}:{error}")));
     };
     // What is stored must be a source, within the same limits.

@@ -13,6 +13,7 @@ use super::stored::integer;
 use super::submission::{Candidate, Wanted};
 use super::{ApiError, Key, Record, Stored, Subject, metadata};
 use crate::prefix::guid_text;
+use crate::{Kind, protobuf};
 
 /// What a client asks to register.
 pub(super) struct Registration {
@@ -54,7 +55,15 @@ impl State {
             asked.is_edited = true;
         }
         self.tag_registration(&subject, &body, &mut asked)?;
-        self.add_version(&subject, &asked, request)
+        let mut decision = self.add_version(&subject, &asked, request)?;
+        // confluent-kafka caches the text of the response, and its deserializer then takes that for a descriptor.
+        if asked.schema.kind == Kind::Protobuf
+            && protobuf::is_descriptor(&asked.schema.text)
+            && let Some(answer) = decision.answer.as_object_mut()
+        {
+            answer.shift_remove("schema");
+        }
+        Ok(decision)
     }
 
     pub(super) fn add_version(
