@@ -93,11 +93,27 @@ fn has_the_ids_and_guids(registry: &str) {
 }
 
 #[test]
+fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
+    let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
+    let registry = closed_port();
+    let serving =
+        Serving::on(take(&folder, "parts"), &["--set", "log.retention.ms=-1", "--registry", &registry]);
+    has_the_ids_and_guids(&registry);
+    let registry = format!("http://{registry}");
+    let decoded = |topic| serving.ask(&["consume", topic, "-e", "--schemas", &registry]).json();
+    assert_eq!(decoded("s"), [json!({"n": 5}), json!({"n": 6, "t": "ß"})]);
+    assert_eq!(decoded("p"), [json!({"n": 7, "t": ["a", "b"]})]);
+    let versions = run(klamm().args(["schemas", "list", "--json", "--schemas", &registry])).json();
+    let subjects: Vec<_> = versions.iter().map(|version| version["subject"].as_str().unwrap()).collect();
+    assert_eq!(subjects, ["p-value", "s-value", "s-value"]);
+}
+
+#[test]
 fn the_node_of_the_second_release_opens_whole() {
     let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
     let dir = take(&folder, "parts");
     has_the_parts(|arguments| read(dir.path(), arguments));
-    let (login, registry) = (closed_port(), closed_port());
+    let login = closed_port();
     let settings = [
         "log.retention.ms=-1",
         "offsets.retention.minutes=30000000",
@@ -107,17 +123,8 @@ fn the_node_of_the_second_release_opens_whole() {
         "sasl.enabled.mechanisms=SCRAM-SHA-512",
     ];
     let settings = settings.into_iter().flat_map(|setting| ["--set", setting]);
-    let serving = Serving::configured(dir, &settings.chain(["--registry", &registry]).collect::<Vec<_>>());
+    let serving = Serving::configured(dir, &settings.collect::<Vec<_>>());
     has_the_parts(|arguments| serving.ask(arguments).well());
-
-    has_the_ids_and_guids(&registry);
-    let registry = format!("http://{registry}");
-    let decoded = |topic| serving.ask(&["consume", topic, "-e", "--schemas", &registry]).json();
-    assert_eq!(decoded("s"), [json!({"n": 5}), json!({"n": 6, "t": "ß"})]);
-    assert_eq!(decoded("p"), [json!({"n": 7, "t": ["a", "b"]})]);
-    let versions = run(klamm().args(["schemas", "list", "--json", "--schemas", &registry])).json();
-    let subjects: Vec<_> = versions.iter().map(|version| version["subject"].as_str().unwrap()).collect();
-    assert_eq!(subjects, ["p-value", "s-value", "s-value"]);
 
     let user = [
         "security.protocol=SASL_PLAINTEXT",
