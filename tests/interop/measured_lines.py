@@ -1,6 +1,7 @@
 """What `measure --only lines` measures: piping lines into and out of a log directory, beside the Unix tools for each job."""
 
 import os
+import random
 import shutil
 import statistics
 import subprocess
@@ -14,6 +15,7 @@ from harness import World, klamm
 
 SHAPES = ["flat", "nested", "access"]
 LINES = 1_500_000
+FOLLOWED_LINES = 60
 CONDITION = '.level == "error" and .ms > 2900'
 SQL = "SELECT * FROM read_ndjson('lines') WHERE level = 'error' AND ms > 2900"
 # What separates a key from its value in each shape: the first member of an object, or the client's address.
@@ -86,6 +88,24 @@ def measure(job: Job, folder: Path, runs: int) -> tuple[float, float]:
     return statistics.median(ours for ours, _ in turns[1:]), statistics.median(theirs for _, theirs in turns[1:])
 
 
+def latencies(folder: Path) -> list[float]:
+    """Seconds from writing a line to `produce -d` until a following `consume -d` has printed it."""
+    place = ["t", "-d", str(folder)]
+    subprocess.run([klamm(), "topics", "create", *place], check=True, capture_output=True)
+    times = []
+    with (subprocess.Popen([klamm(), "produce", *place], stdin=subprocess.PIPE, bufsize=0) as writer,
+          subprocess.Popen([klamm(), "consume", *place, "-c", str(FOLLOWED_LINES)], stdout=subprocess.PIPE) as reader):
+        assert writer.stdin and reader.stdout
+        for _ in range(FOLLOWED_LINES):
+            # At random times, so that a reader that polls cannot be in step with the writer.
+            time.sleep(random.uniform(0.02, 0.12))
+            began = time.perf_counter()
+            writer.stdin.write(b"line\n")
+            assert reader.stdout.readline() == b"line\n"
+            times.append(time.perf_counter() - began)
+    return times
+
+
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
     """The table, as lines."""
     if missing := [tool for tool in ("zstd", "jq", "duckdb") if not shutil.which(tool)]:
@@ -99,3 +119,5 @@ def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
             ours, theirs = measure(job, folder, runs)
             yield f"| {shape}, {megabytes:.0f} MB | {job.title} | {ours:.3f} s | {job.peer} | {theirs:.3f} s | {theirs / ours:.2f} |"
         shutil.rmtree(folder)
+    followed = statistics.median(latencies(world.folder / "followed"))
+    yield f"\nFrom the input of `produce -d` to the output of a following `consume -d`: {followed * 1000:.1f} ms"
