@@ -96,8 +96,10 @@ fn has_the_ids_and_guids(registry: &str) {
 fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
     let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
     let registry = closed_port();
-    let serving =
-        Serving::on(take(&folder, "parts"), &["--set", "log.retention.ms=-1", "--registry", &registry]);
+    let serving = Serving::on(
+        take(&folder, "parts"),
+        &["--set", "log.retention.ms=-1", "--set", "super.users=User:ANONYMOUS", "--registry", &registry],
+    );
     has_the_ids_and_guids(&registry);
     let registry = format!("http://{registry}");
     let decoded = |topic| serving.ask(&["consume", topic, "-e", "--schemas", &registry]).json();

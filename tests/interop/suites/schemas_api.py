@@ -225,6 +225,12 @@ def metadata(registry: Registry) -> None:
     expect("metadata", registry.get("/subjects/described/versions/1")["metadata"]["properties"], {"owner": "anna"})
 
 
+def ineffective_settings(registry: Registry) -> None:
+    warning = '"normalise" has no effect'
+    expect_in("the answer", warning, registry.must("PUT", "/config/misspelt", {"normalise": True})["warnings"][0])
+    expect_in("the log", warning, registry.log.read_text())
+
+
 def kept(world: World, registry: Registry) -> None:
     """All of it is there after a restart, with the same ids."""
     def everything(one: Registry) -> list[object]:
@@ -251,6 +257,7 @@ def cases(world: World, book: Book) -> None:
         ("normalised schemas", normalisation),
         ("verdicts that are easily missed", verdicts),
         ("metadata", metadata),
+        ("a setting without effect is reported", ineffective_settings),
     ]
     for title, test in tests:
         book.case(title, test, registry)
