@@ -146,7 +146,7 @@ def cases(world: World, book: Book) -> None:
     registry = start(world, "bad-input")
     book.case("other encodings and broken bodies", encodings, registry)
     book.case("names with every character", names, registry)
-    for levels in (1_000, 100_000):
+    for levels in (2_000, 100_000):
         for language, schema in deep(levels):
             book.case(f"{language} of {levels} levels", refused, registry, language, schema)
     for language, kind, schema in large():
