@@ -33,8 +33,8 @@ impl RegistrySecurity {
     /// Chooses the strictest client listener that has at least the protocol of `--tls` and `--user` (`requested`). The
     /// inter-broker listener, and listeners that fewer clients can reach than the registry, are the last choice.
     ///
-    /// A registry on loopback also admits anonymous clients if a plaintext client listener on loopback does, unless ACLs apply
-    /// to authenticated clients: `User:ANONYMOUS` is then often a super user, for the brokers' sake. Returns `None` if no listener qualifies.
+    /// A registry on loopback also admits anonymous clients if a plaintext client listener on loopback does: whoever reaches
+    /// one reaches the other. Returns `None` if no listener qualifies.
     #[must_use]
     pub fn choose(config: &BrokerConfig, address: &str, requested: SecurityProtocol) -> Option<Self> {
         let is_local = ListenAddress::parse(address).is_ok_and(|address| address.is_local());
@@ -62,8 +62,7 @@ impl RegistrySecurity {
                 && (listener.address.is_local() || listener.address.is_wildcard())
                 && !is_inter_broker(config, listener)
         };
-        let has_acls = config.authorizer.is_some() && authenticates(strictest);
-        let open = listeners.into_iter().find(is_open_locally).filter(|_| !has_acls);
+        let open = listeners.into_iter().find(is_open_locally);
         let listener =
             open.filter(|_| is_local && requested == SecurityProtocol::Plaintext).unwrap_or(strictest);
         let sasl = config.sasl.get(&strictest.name).map(|sasl| {
@@ -220,7 +219,8 @@ mod tests {
         assert!(choose(OPEN_AND_SASL, &[], "0.0.0.0:3", no_flags).requires_sasl());
         assert!(choose(OPEN_AND_SASL, &[], "127.0.0.1:3", SecurityProtocol::SaslPlaintext).requires_sasl());
         let acls = [("authorizer.class.name", klamm_config::STANDARD_AUTHORIZER)];
-        assert!(choose(OPEN_AND_SASL, &acls, "127.0.0.1:3", no_flags).requires_sasl());
+        let with_acls = choose(OPEN_AND_SASL, &acls, "127.0.0.1:3", no_flags);
+        assert!(with_acls.checks_clients() && !with_acls.requires_sasl());
         let internal = [("inter.broker.listener.name", "PLAINTEXT")];
         assert!(choose(OPEN_AND_SASL, &internal, "127.0.0.1:3", no_flags).requires_sasl());
         let socket = "PLAINTEXT://unix:/s,SASL_PLAINTEXT://127.0.0.1:2";
