@@ -102,7 +102,7 @@ fn a_topic_is_read_with_the_schemas_of_its_subjects_context() {
         assert!(!said.err.contains("/contexts/"), "{said:?}");
         assert_eq!(shell.consume(&[field]), line);
     }
-    let both = shell.consume(&["^(plain|team)$"]);
+    let both = shell.consume(&["plain", "team"]);
     assert!(both.contains(r#"{"plain":"hi"}"#) && both.contains(r#"{"team":"hi"}"#), "{both}");
 
     let said = shell.produce(&["other", "--schema=:.team:part"], r#"{"team":"hi"}"#);
