@@ -56,7 +56,7 @@ fn the_broker_does_what_can_says() {
         assert!(matches!(can.code, Some(0 | 4)), "{can:?}");
         can.out + &can.err
     };
-    assert!(reads("orders-1").contains("allow.everyone.if.no.acl.found"));
+    assert!(reads("orders-1").contains("the resource has no ACL"));
     broker.ask(&["acls", "allow", "anna", "read", "topic:orders-*"]).well();
     assert!(reads("orders-1").contains("allow User:anna read topic:orders-*"));
     reads("secret");
