@@ -33,9 +33,16 @@ struct AllowedPaths(Option<Vec<PathBuf>>);
 /// settings. Returns warnings.
 ///
 /// Kafka leaves a reference that it cannot resolve as it is, which would make it a guessable password. Here it is an error.
-pub fn resolve<const N: usize>(
+/// A reference to a provider that is not configured gets a warning.
+pub fn resolve<const N: usize>(lists: [&mut Pairs; N], java: &JavaOptions) -> Result<Vec<String>, String> {
+    resolve_strictly(lists, java, |_| false)
+}
+
+/// As [`resolve`], but a reference to a provider that is not configured is an error in the keys that `is_strict` selects.
+pub fn resolve_strictly<const N: usize>(
     mut lists: [&mut Pairs; N],
     java: &JavaOptions,
+    is_strict: impl Fn(&str) -> bool,
 ) -> Result<Vec<String>, String> {
     let effective: BTreeMap<String, String> = lists.iter().flat_map(|list| list.iter().cloned()).collect();
     let mut settings = effective.clone();
@@ -53,6 +60,16 @@ pub fn resolve<const N: usize>(
     }
     let unused = |key| format!("{key} has no effect: no provider in {NAMES} has such a setting");
     warnings.extend(settings.keys().map(unused));
+    for (key, value) in &effective {
+        let Some(name) = unknown_provider(value, &providers) else { continue };
+        let remedy = format!("list {name} in {NAMES}, and set {PREFIX}{name}.class");
+        if is_strict(key) {
+            return Err(format!(
+                "{key}: no provider resolves ${{{name}:…}}, so this text would be the password: {remedy}"
+            ));
+        }
+        warnings.push(format!("{key}: no provider resolves ${{{name}:…}}, so it is used as text: {remedy}"));
+    }
     for list in &mut lists {
         list.retain(|(key, _)| !key.starts_with(PREFIX));
         for (key, value) in list.iter_mut() {
@@ -75,6 +92,15 @@ pub(crate) fn resolve_one(setting: (String, String), others: &Pairs) -> Result<S
         resolve([&mut providers, &mut own], &JavaOptions::from_environment())?;
     }
     Ok(own.pop().map(|(_, value)| value).unwrap_or_default())
+}
+
+/// The name in the first reference to a provider that is not configured.
+fn unknown_provider<'a>(value: &'a str, providers: &BTreeMap<&str, Provider>) -> Option<&'a str> {
+    let is_name =
+        |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c));
+    let mut names =
+        value.split("${").skip(1).filter_map(|open| Some(open.split_once('}')?.0.split_once(':')?.0));
+    names.find(|name| is_name(name.trim()) && !providers.contains_key(*name))
 }
 
 /// What a provider returns is not searched for further references.
@@ -206,7 +232,7 @@ mod tests {
             ("${f:@/open/words:b}", "c=${v:PATH}"),
             ("${d:@/open:word}", "one\ntwo\n"),
             ("${v:PATH}", &std::env::var("PATH").unwrap()),
-            ("${other:a} ${v} ${v:", "${other:a} ${v} ${v:"),
+            ("${v} ${v:", "${v} ${v:"),
         ] {
             assert_eq!(resolved(value, "").as_deref(), Ok(expected));
         }

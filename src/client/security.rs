@@ -126,6 +126,12 @@ impl ClientConfig {
         has_sasl && !self.login.has_credentials() && self.login.login().is_err()
     }
 
+    /// Whether the properties name a client certificate.
+    #[must_use]
+    pub fn has_certificate(&self) -> bool {
+        self.security.tls().is_ok_and(|settings| settings.key_store.is_some())
+    }
+
     /// The certificates of the configured truststore as PEM; `None` if the system's authorities are trusted.
     pub fn trusted_certificates(&self) -> Result<Option<String>, ConfigError> {
         let store = self.security.tls()?.trust_store;

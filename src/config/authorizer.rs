@@ -8,6 +8,7 @@ pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.Stan
 
 pub(super) const CLASS: &str = "authorizer.class.name";
 pub(super) const SUPER_USERS: &str = "super.users";
+pub(super) const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct AuthorizerConfig {
@@ -29,7 +30,7 @@ impl AuthorizerConfig {
             let why = format!("{odd:?} is not a principal; expected TYPE:NAME, such as User:{odd}");
             return Err(ConfigError::InvalidValue { name: SUPER_USERS.to_owned(), value, why });
         }
-        let allow_everyone_if_no_acl_found = layers.boolean("allow.everyone.if.no.acl.found")?;
+        let allow_everyone_if_no_acl_found = layers.boolean(ALLOW_EVERYONE)?;
         Ok(Some(Self { super_users, allow_everyone_if_no_acl_found }))
     }
 }

@@ -5,12 +5,18 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::authorizer::{CLASS, STANDARD_AUTHORIZER, SUPER_USERS};
-use super::broker::BrokerConfig;
+use super::broker::{BrokerConfig, default_text};
+use super::error::ConfigError;
+use super::layers::of_listener;
+use super::listeners::{SecurityProtocol, parse_protocol_map};
 use super::sasl::INTER_BROKER_MECHANISM;
 
 /// The common name of node certificates and the inter-broker user name. All nodes share it, so that it can be
 /// authorized once.
 pub const NODE_USER: &str = "klamm-node";
+
+/// Follows the cause of a failed authentication as [`NODE_USER`].
+pub const NODE_PASSWORD_HINT: &str = "; all nodes need the same cluster.secret in the directory of --tls";
 
 const NODE_MECHANISM: &str = "SCRAM-SHA-512";
 
@@ -23,7 +29,7 @@ pub struct CertificateFiles {
     pub node: PathBuf,
 }
 
-/// Client certificates are optional on client listeners and required on the controller listener.
+/// Client certificates are optional, unless a listener requires them.
 pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &CertificateFiles) {
     let mut add = |location: &str, kind: &str, text: &str, path: &Path| {
         if !fixed.contains_key(location) && !fixed.contains_key(text) {
@@ -34,8 +40,20 @@ pub(super) fn add_certificates(fixed: &mut BTreeMap<String, String>, own: &Certi
     add("ssl.keystore.location", "ssl.keystore.type", "ssl.keystore.key", &own.node);
     add("ssl.truststore.location", "ssl.truststore.type", "ssl.truststore.certificates", &own.authority);
     fixed.entry("ssl.client.auth".to_owned()).or_insert_with(|| "requested".to_owned());
-    let controllers = "listener.name.controller.ssl.client.auth".to_owned();
-    fixed.entry(controllers).or_insert_with(|| "required".to_owned());
+}
+
+/// Requires client certificates on the controller listeners. The listener keys must be final.
+pub(super) fn protect_controllers(fixed: &mut BTreeMap<String, String>) -> Result<(), ConfigError> {
+    let current = |name: &str| fixed.get(name).cloned().unwrap_or_else(|| default_text(name));
+    let protocols = parse_protocol_map(&current("listener.security.protocol.map"))?;
+    let names = current("controller.listener.names").to_ascii_uppercase();
+    for name in names.split(',').map(str::trim) {
+        // SASL keeps strangers out too, so it needs a certificate only under the name that `--quorum` uses.
+        if protocols.get(name) == Some(&SecurityProtocol::Ssl) || name == "CONTROLLER" {
+            fixed.entry(of_listener(name, "ssl.client.auth")).or_insert_with(|| "required".to_owned());
+        }
+    }
+    Ok(())
 }
 
 /// Enables SCRAM and makes these users super users, along with the nodes if they use bootstrap certificates.
@@ -127,6 +145,25 @@ mod tests {
         let flags = vec![("ssl.keystore.location".to_owned(), "/mine.pem".to_owned())];
         let config = with(Layers { flags, ..Layers::default() });
         assert_eq!(config.tls["SSL"].settings.files()[0], PathBuf::from("/mine.pem"));
+    }
+
+    #[test]
+    fn a_controller_listener_of_any_name_requires_a_certificate() {
+        let file = [
+            ("process.roles", "broker,controller"),
+            ("node.id", "1"),
+            ("controller.quorum.voters", "1@a:1,2@b:2"),
+            ("listeners", "B://a:9,CTRL://a:1,SPARE://a:2"),
+            ("controller.listener.names", "CTRL, spare"),
+            ("listener.security.protocol.map", "B:SSL,CTRL:SSL,SPARE:SSL"),
+            ("inter.broker.listener.name", "B"),
+        ];
+        let file = file.map(|(name, value)| (name.to_owned(), value.to_owned())).to_vec();
+        let config = load(Layers { file, tls: Some(own()), ..Layers::default() });
+        assert_eq!(
+            ["B", "CTRL", "SPARE"].map(|name| config.tls[name].client_auth),
+            [ClientAuth::Requested, ClientAuth::Required, ClientAuth::Required]
+        );
     }
 
     #[test]

@@ -109,6 +109,17 @@ pub enum Warning {
         .0.join(", ")
     )]
     NoSuchListener(Vec<String>),
+    /// The broker-wide `ssl.client.auth`, which a `SASL_SSL` listener ignores.
+    #[error(
+        "ssl.client.auth={value} does not apply to listener {listener}, which uses SASL and asks for no client \
+        certificate: set {key}={value}"
+    )]
+    ClientAuthWithSasl { listener: String, key: String, value: String },
+    /// `--user` without an authorizer.
+    #[error(
+        "authorizer.class.name is empty, which turns off the ACLs that --user enables: every client may do everything"
+    )]
+    AuthorizerIsOff,
     /// Keys of a file whose values Kafka would read as other text.
     #[error(
         "klamm reads the file as UTF-8, Apache Kafka as ISO 8859-1, so these values differ: {}; use \\uXXXX \

@@ -182,7 +182,7 @@ impl BrokerLayers {
 }
 
 /// The key of a listener's override.
-fn of_listener(listener: &str, name: &str) -> String {
+pub(super) fn of_listener(listener: &str, name: &str) -> String {
     format!("listener.name.{}.{name}", listener.to_ascii_lowercase())
 }
 

@@ -15,6 +15,7 @@ mod connections;
 mod describe;
 mod error;
 mod groups;
+mod ineffective;
 mod java_text;
 mod key;
 mod layers;
@@ -41,7 +42,7 @@ mod units;
 mod verification;
 
 pub use authorizer::{AuthorizerConfig, STANDARD_AUTHORIZER};
-pub use bootstrap::{CertificateFiles, NODE_USER};
+pub use bootstrap::{CertificateFiles, NODE_PASSWORD_HINT, NODE_USER};
 pub use bounded::MemberTimeouts;
 pub use broker::BrokerConfig;
 pub use cleaner::CleanerConfig;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::bootstrap::{self, CertificateFiles};
 use super::broker::{BrokerConfig, default_text};
 use super::error::{ConfigError, Warning};
+use super::ineffective;
 use super::key::{ConfigKey, Effect, Scope};
 use super::layers::{self, BrokerLayers, listener_key};
 use super::listeners::{SecurityProtocol, from_flags};
@@ -67,6 +68,7 @@ impl BrokerConfig {
             (&listen, SecurityProtocol::with(has_tls, has_users)),
             &layers.advertise,
         )
+        .and_then(|()| if has_tls { bootstrap::protect_controllers(&mut fixed) } else { Ok(()) })
         .and_then(|()| Self::build(BrokerLayers { fixed, has_file, ..BrokerLayers::default() }));
         let mut config = match built {
             Ok(config) if rejected.is_empty() => config,
@@ -88,20 +90,8 @@ impl BrokerConfig {
             config.log_dirs = layers.dirs.into_iter().filter(|dir| seen.insert(dir.clone())).collect();
         }
         config.cluster_id = layers.cluster_id;
-        // Drop the warnings about TLS and SASL keys if a listener does use that protocol.
-        warnings.retain(|warning| {
-            let has_part = |part: &str| match part {
-                table::TLS => !config.tls.is_empty(),
-                _ => !config.sasl.is_empty(),
-            };
-            !matches!(warning, Warning::NoListenerUses { part, .. } if has_part(part))
-        });
-        let is_new = |name: &String| !warnings.iter().any(|warning| lists_as_idle(warning, name));
-        let is_given =
-            |name: &String| layers.file.iter().chain(&layers.flags).any(|(given, _)| given == name);
-        let astray: Vec<String> =
-            config.overrides_without_listener().filter(is_given).filter(is_new).collect();
-        warnings.extend((!astray.is_empty()).then_some(Warning::NoSuchListener(astray)));
+        let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect();
+        ineffective::report(&config, &given, has_users, &mut warnings);
         Ok((config, warnings))
     }
 
@@ -130,10 +120,6 @@ impl BrokerConfig {
         };
         self.layers().fixed.keys().chain(self.layers().broker.keys()).filter(is_astray).cloned()
     }
-}
-
-fn lists_as_idle(warning: &Warning, name: &String) -> bool {
-    matches!(warning, Warning::NoListenerUses { names, .. } if names.contains(name))
 }
 
 /// The properties file with `--set`, `-d` and `--node` applied.
@@ -351,6 +337,7 @@ mod tests {
         let (_, said) = load(&[
             ("listeners", "SASL_SSL://:9092"),
             ("ssl.keystore.location", "/k.pem"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
             ("listener.name.sasl_ssl.plain.sasl.jaas.config", "x"),
             ("listener.name.sasl_ssl.ssl.enabled.protocols", "TLSv1.3"),
             ("listener.name.sasl.ssl.ssl.client.auth", "required"),

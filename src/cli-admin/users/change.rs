@@ -5,6 +5,7 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_client::{BrokerError, Cluster};
+use klamm_config::NODE_USER;
 use klamm_protocol::messages::alter_user_scram_credentials_request::{
     AlterUserScramCredentialsRequest, ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -101,6 +102,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
             set(&cluster, user, *hash, &password, args.iterations).await?;
         }
         output.info(format_args!("user {user} added"));
+        warn_if_of_nodes(user, output);
         if let Some(files) = files {
             files.write(&args.mechanism.iter().map(|mechanism| mechanism.0).collect::<Vec<_>>(), output)?;
         }
@@ -121,11 +123,22 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
             set(&cluster, user, hash, &password, iterations.cast_unsigned()).await?;
         }
         output.info(format_args!("password of {user} changed"));
+        warn_if_of_nodes(user, output);
         if let Some(files) = files {
             files.write(&mechanisms.into_keys().collect::<Vec<_>>(), output)?;
         }
         Ok(Exit::Done)
     })
+}
+
+/// Nodes are super users both by their SCRAM name and by the name in their certificate.
+fn warn_if_of_nodes(user: &str, output: &mut Output) {
+    if user.strip_prefix("CN=").unwrap_or(user) == NODE_USER {
+        output.warn(format_args!(
+            "{user} is the name of the nodes, and a super user with 'klamm serve --tls --user': whoever has this password \
+            may do everything. 'klamm users delete {user} --execute' removes it, and does not affect the nodes' own"
+        ));
+    }
 }
 
 pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {

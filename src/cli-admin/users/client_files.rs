@@ -23,6 +23,8 @@ pub(super) struct Planned {
     login: ClientLogin,
     /// The mechanism of this command, which the listener is known to accept.
     accepted: Mechanism,
+    /// This command has a client certificate, so the listener probably requires one.
+    needs_certificate: bool,
 }
 
 impl Planned {
@@ -62,6 +64,7 @@ impl Planned {
             tls: authority.map(|authority| ClientTls { authority, certificate }),
             login,
             accepted: own.mechanism(),
+            needs_certificate: has_tls && config.has_certificate(),
         })
     }
 
@@ -83,6 +86,16 @@ impl Planned {
             self.files.java.display(),
             self.files.librdkafka.display()
         ));
+        if self.needs_certificate && !self.files.have_certificate() {
+            output.warn(format_args!(
+                "this command has a client certificate, and the files have none. If the listener requires one \
+                (ssl.client.auth), user {} needs a certificate too: name it in {} (ssl.keystore.location) and {} \
+                (ssl.certificate.location, ssl.key.location)",
+                self.login.user,
+                self.files.java.display(),
+                self.files.librdkafka.display()
+            ));
+        }
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ mod references;
 mod registry;
 mod systemd;
 mod topics;
+mod unprotected;
 mod users;
 
 use std::collections::BTreeMap;
@@ -29,9 +30,7 @@ use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::files::{ClientCertificate, ClientFiles};
-use klamm_config::{
-    BrokerConfig, ClientAuth, ConfigError, Layers, Listener, ListenerTls, SecurityProtocol, properties,
-};
+use klamm_config::{BrokerConfig, ConfigError, Layers, ListenerTls, SecurityProtocol, properties};
 use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
@@ -87,8 +86,8 @@ pub struct Args {
     #[arg(long, value_name = "ID@HOST:PORT,…")]
     quorum: Option<String>,
 
-    /// Enable TLS on all listeners, with certificates that klamm generates once. DIR stores them and the client
-    /// properties files [default: the first log directory]
+    /// Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files.
+    /// Listeners from --config or --set keep their protocol [default: the first log directory]
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
     tls: Option<Option<PathBuf>>,
 
@@ -183,7 +182,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         tracing::warn!("{warning}");
     }
     topics::check(&topics, &config)?;
-    warn_of_unprotected_listeners(&config);
+    unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
     for dir in &config.log_dirs {
         check_dir_argument(dir)?;
@@ -277,31 +276,6 @@ fn make_private<'a>(folders: impl Iterator<Item = &'a PathBuf>) {
         if let Err(error) = made {
             // Opening the directory reports the error.
             tracing::debug!("cannot create {}: {error}", folder.display());
-        }
-    }
-}
-
-/// Warns of each listener that is reachable from the network without TLS or authentication.
-fn warn_of_unprotected_listeners(config: &BrokerConfig) {
-    let everything = "anyone who reaches it can read and change everything";
-    for Listener { name, address, protocol, .. } in
-        config.listeners.iter().filter(|it| !it.address.is_local())
-    {
-        let asks_for_certificates =
-            config.tls.get(name).is_some_and(|tls| tls.client_auth == ClientAuth::Required);
-        match protocol {
-            SecurityProtocol::Plaintext => tracing::warn!(
-                "listener {name} ({address}) has neither TLS nor authentication: {everything}. --tls encrypts it, --user NAME \
-                enables authentication"
-            ),
-            SecurityProtocol::Ssl if !asks_for_certificates && config.authorizer.is_none() => tracing::warn!(
-                "listener {name} ({address}) has no authentication: {everything}. --user NAME enables authentication"
-            ),
-            SecurityProtocol::SaslPlaintext => tracing::warn!(
-                "listener {name} ({address}) has no TLS: SCRAM passwords do not cross the network, but all records do, \
-                in plaintext. --tls encrypts them"
-            ),
-            SecurityProtocol::Ssl | SecurityProtocol::SaslSsl => {}
         }
     }
 }
@@ -405,16 +379,19 @@ async fn complete(broker: &mut RunningNode, own: &mut Startup) -> anyhow::Result
 impl Startup {
     /// Writes the client properties files, and prints how to use them.
     fn write_client_files(&self, broker: &RunningNode, output: &mut Output) -> anyhow::Result<()> {
-        let Some((listener, endpoints)) = broker.client_endpoints(self.tls.is_some(), self.users.is_some())
-        else {
+        let (has_tls, has_users) = (self.tls.is_some(), self.users.is_some());
+        // The files may be the only place that has a user's password, so any SASL listener will do.
+        let other = || broker.client_endpoints(!has_tls, true).filter(|_| has_users);
+        let Some((listener, endpoints)) = broker.client_endpoints(has_tls, has_users).or_else(other) else {
             return Ok(());
         };
+        let has_tls = endpoints.protocol.has_tls();
         let of_tls = |tls: &BootstrapCertificates| tls.for_clients(self.listeners.get(&listener));
-        let client = self.tls.as_ref().map(of_tls).transpose()?;
+        let client = self.tls.as_ref().filter(|_| has_tls).map(of_tls).transpose()?;
         let (files, needs) = match (&self.users, &self.tls) {
             (None, None) => return Ok(()),
-            (Some(users), tls) => {
-                let needs = if tls.is_some() { "TLS and credentials" } else { "credentials" };
+            (Some(users), _) => {
+                let needs = if has_tls { "TLS and credentials" } else { "credentials" };
                 // The reason has been logged.
                 let Some(files) = users.write_client_files(&endpoints, client.as_ref())? else {
                     return Ok(());
@@ -444,8 +421,11 @@ impl Startup {
             "  kafka-topics.sh --list --bootstrap-server {bootstrap} --command-config {java}"
         ));
         output.info(format_args!("  kcat -L -F {librdkafka}"));
-        if self.tls.is_some() {
-            output.info("on another machine, the last one needs the files that its ssl. lines name, too");
+        if has_tls {
+            output.info(match self.tls {
+                Some(_) => "on another machine, the last one needs the files that its ssl. lines name, too",
+                None => "add the listener's authority to them (ssl.truststore.location, ssl.ca.location), unless the system trusts it",
+            });
         }
         Ok(())
     }

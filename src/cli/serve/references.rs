@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::java_options::JavaOptions;
 use klamm_cli_base::providers;
-use klamm_config::{BrokerConfig, Layers};
+use klamm_config::{BrokerConfig, Layers, broker_key};
 use klamm_security::Mechanism;
 use klamm_security::jaas::{Entry, Module};
 use tracing::warn;
@@ -15,10 +15,17 @@ const SECTION: &str = "KafkaServer";
 
 pub(super) fn resolve(layers: &mut Layers) -> anyhow::Result<()> {
     let lists = [&mut layers.file, &mut layers.flags];
-    for warning in providers::resolve(lists, &JavaOptions::from_environment()).map_err(usage)? {
+    for warning in
+        providers::resolve_strictly(lists, &JavaOptions::from_environment(), grants_access).map_err(usage)?
+    {
         warn!("{warning}");
     }
     Ok(())
+}
+
+/// Whether someone who guesses the value gets in. The `ssl.*` passwords only open local files, and a wrong one opens none.
+fn grants_access(name: &str) -> bool {
+    broker_key(name).is_some_and(|key| matches!(key.name, "sasl.jaas.config" | "delegation.token.secret.key"))
 }
 
 /// Gives each SASL mechanism without `sasl.jaas.config` its login modules from the JAAS file. A broker that has only flags
@@ -27,7 +34,7 @@ pub(super) fn resolve(layers: &mut Layers) -> anyhow::Result<()> {
 /// An unusable file gets a warning. If a listener needs it, its missing passwords then stop the start.
 pub(super) fn add_jaas_file(layers: &mut Layers) {
     let java = JavaOptions::from_environment();
-    if layers.file.is_empty() || java.jaas_path().is_none() {
+    if java.jaas_path().is_none() {
         return;
     }
     // The caller reports an invalid configuration.
@@ -35,6 +42,15 @@ pub(super) fn add_jaas_file(layers: &mut Layers) {
     let served = config.sasl.iter().flat_map(|(name, sasl)| sasl.mechanisms.iter().map(move |it| (name, it)));
     let lacking = served.chain(&config.sasl_client).filter(|(_, mechanism)| mechanism.jaas.is_none());
     let lacking: BTreeSet<_> = lacking.map(|(name, it)| (name.to_ascii_lowercase(), &it.name)).collect();
+    if layers.file.is_empty() {
+        // SCRAM needs no entry.
+        if lacking.iter().any(|(_, name)| !matches!(Mechanism::from_name(name), Some(Mechanism::Scram(_)))) {
+            warn!(
+                "the JAAS file in KAFKA_OPTS is not read: that takes settings from --config FILE or --environment"
+            );
+        }
+        return;
+    }
     if config.sasl.is_empty() && config.sasl_client.is_empty() {
         warn!("no listener uses SASL, so the JAAS file in KAFKA_OPTS has no effect");
     }

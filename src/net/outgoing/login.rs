@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_config::{NODE_PASSWORD_HINT, NODE_USER};
 use klamm_protocol::messages::sasl_authenticate_request::SaslAuthenticateRequest;
 use klamm_protocol::messages::sasl_authenticate_response::SaslAuthenticateResponse;
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
@@ -147,10 +148,14 @@ fn said(token: Vec<u8>) -> SaslAuthenticateRequest {
 impl Connection {
     /// Authenticates, and returns the session lifetime if it is limited.
     pub(super) async fn log_in(&self, login: &Login) -> Result<Option<Duration>, ConnectionError> {
+        let hint = match login {
+            Login::By(ClientCredentials::Scram { user, .. }) if user == NODE_USER => NODE_PASSWORD_HINT,
+            _ => "",
+        };
         let refused = |why: String| ConnectionError::Login {
             peer: self.peer().into(),
             by: login.described().into(),
-            why: why.into(),
+            why: format!("{why}{hint}").into(),
         };
         let (mut entry, handshake) = Entry::begin(login, self.options().clock.now_ms()).map_err(refused)?;
         let asked = self.ask(&handshake, Entry::HANDSHAKE_VERSION).await?;

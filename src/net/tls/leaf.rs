@@ -12,14 +12,18 @@ use rustls::pki_types::{
     UnixTime,
 };
 use rustls::{CertificateError, Error};
-use webpki::{EndEntityCert, KeyUsage};
+use webpki::{
+    EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, KeyUsage,
+    RequiredEkuNotFoundContext,
+};
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
 
-use super::refusal::{self, NEW_KEY, SIGN_AGAIN};
+use super::refusal::{self, NEW_KEY, SIGN_WITHOUT_EXTENSIONS};
 
 const VERSION_3: &[u8] = b"\xa0\x03\x02\x01\x02";
 const BASIC_CONSTRAINTS: &[u8] = b"\x06\x03\x55\x1d\x13";
 const ALTERNATIVE_NAMES: &[u8] = b"\x06\x03\x55\x1d\x11";
+const ANY_EXTENDED_KEY_USAGE: &[u8] = b"\x55\x1d\x25\x00";
 const EXTENSIONS: Tag = Tag::ContextSpecific { constructed: true, number: TagNumber(3) };
 const DNS_NAME: Tag = Tag::ContextSpecific { constructed: false, number: TagNumber(2) };
 /// Serial number, signature algorithm, issuer, validity, subject and key.
@@ -84,7 +88,7 @@ impl<'a> Leaf<'a> {
             return Ok(());
         }
         Err(refusal::because(format!(
-            "it is an authority's certificate whose key usage lacks digitalSignature; {SIGN_AGAIN}"
+            "it is an authority's certificate whose key usage lacks digitalSignature; {SIGN_WITHOUT_EXTENSIONS}"
         )))
     }
 
@@ -102,8 +106,33 @@ impl<'a> Leaf<'a> {
             algorithms.iter().map(|&inner| OverOriginal { inner, rewritten, original }).collect();
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> = wrapped.iter().map(|it| it as _).collect();
         EndEntityCert::try_from(self.readable())?
-            .verify_for_usage(&algorithms, anchors, intermediates, now, usage, None, None)
+            .verify_for_usage(&algorithms, anchors, intermediates, now, UsageOrAny(usage), None, None)
             .map(drop)
+    }
+}
+
+/// As in Java, `anyExtendedKeyUsage` allows every role, and so does a certificate without the extension.
+struct UsageOrAny(KeyUsage);
+
+impl ExtendedKeyUsageValidator for UsageOrAny {
+    fn validate(&self, purposes: KeyPurposeIdIter<'_, '_>) -> Result<(), webpki::Error> {
+        let required: Vec<usize> = self.0.oid_values().collect();
+        let mut present = Vec::new();
+        for purpose in purposes {
+            let purpose = purpose?;
+            let id = purpose.to_decoded_oid();
+            if id == required || purpose == KeyPurposeId::new(ANY_EXTENDED_KEY_USAGE) {
+                return Ok(());
+            }
+            present.push(id);
+        }
+        if present.is_empty() {
+            return Ok(());
+        }
+        Err(webpki::Error::RequiredEkuNotFoundContext(RequiredEkuNotFoundContext {
+            required: self.0,
+            present,
+        }))
     }
 }
 

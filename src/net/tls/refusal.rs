@@ -22,6 +22,9 @@ pub(super) const NEW_KEY: &str =
     "request a certificate for a new key: openssl req -new -newkey rsa:3072 -keyout NEW.key -out NEW.csr";
 pub(super) const SIGN_AGAIN: &str =
     "sign it again: openssl x509 -req -in REQUEST.csr -CA CA.pem -CAkey CA.key -sha256 -copy_extensions copy";
+/// For a fault in the extensions, which a copy from the request would repeat.
+pub(super) const SIGN_WITHOUT_EXTENSIONS: &str = "sign it again with only its host names: echo subjectAltName=DNS:HOST | \
+    openssl x509 -req -in REQUEST.csr -CA CA.pem -CAkey CA.key -days 365 -extfile /dev/stdin -out NEW.pem";
 const NEW_AUTHORITY: &str = "use another authority: openssl req -x509 -newkey rsa:3072 -keyout CA.key -out CA.pem \
     -addext basicConstraints=critical,CA:TRUE";
 
@@ -74,7 +77,15 @@ pub(super) fn unsupported_key(certificate: &X509Certificate<'_>) -> Option<Strin
 }
 
 fn name_of(id: &Oid<'_>) -> String {
-    oid2sn(id, oid_registry()).map_or_else(|_| id.to_id_string(), str::to_owned)
+    let number = id.to_id_string();
+    // The registry lacks these.
+    let name = match number.rsplit_once('.') {
+        Some(("1.2.840.10045.4", "1")) => "ECDSA with SHA-1",
+        Some(("2.16.840.1.101.3.4.3", "9" | "10" | "11" | "12")) => "ECDSA with SHA-3",
+        Some(("2.16.840.1.101.3.4.3", "13" | "14" | "15" | "16")) => "RSA with SHA-3",
+        _ => oid2sn(id, oid_registry()).unwrap_or(number.as_str()),
+    };
+    name.to_owned()
 }
 
 /// Translates webpki's verdict on a chain.
@@ -112,7 +123,7 @@ pub(super) fn of_chain(
         }),
         Verdict::RequiredEkuNotFoundContext(_) => because(format!(
             "its extended key usage does not allow this role (serverAuth for a listener, clientAuth for a client or a \
-            node that connects); {SIGN_AGAIN}"
+            node that connects); {SIGN_WITHOUT_EXTENSIONS}"
         )),
         Verdict::NameConstraintViolation => {
             because("it has a name that the name constraints of its authority do not permit".to_owned())
@@ -120,9 +131,9 @@ pub(super) fn of_chain(
         Verdict::PathLenConstraintViolated => {
             because("its chain is longer than the pathlen of an authority permits".to_owned())
         }
-        Verdict::UnsupportedCriticalExtension => {
-            because(format!("its chain has a critical extension that klamm does not support; {SIGN_AGAIN}"))
-        }
+        Verdict::UnsupportedCriticalExtension => because(format!(
+            "its chain has a critical extension that klamm does not support; {SIGN_WITHOUT_EXTENSIONS}"
+        )),
         other => because(format!("its chain is invalid ({other})")),
     }
 }

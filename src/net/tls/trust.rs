@@ -115,11 +115,13 @@ impl ServerCertVerifier for ServerTrust {
             return Ok(ServerCertVerified::assertion());
         }
         let checks_name = self.check == ServerVerification::Name;
-        let by_common_name = host_by_common_name(&holder(certificate)?, name).filter(|_| checks_name);
+        let holder = holder(certificate)?;
+        let by_common_name = host_by_common_name(&holder, name).filter(|_| checks_name);
         let leaf = Leaf::new(certificate, by_common_name)?;
         self.trust.verify(&leaf, intermediates, KeyUsage::server_auth(), now)?;
         if checks_name {
-            verify_server_name(&ParsedCertificate::try_from(leaf.readable())?, name)?;
+            verify_server_name(&ParsedCertificate::try_from(leaf.readable())?, name)
+                .map_err(|error| with_common_name(error, &holder))?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -145,6 +147,18 @@ impl ServerCertVerifier for ServerTrust {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.trust.algorithms.supported_schemes()
     }
+}
+
+/// rustls lists only the alternative names for which a certificate is valid.
+fn with_common_name(mut error: Error, holder: &CertificateInfo) -> Error {
+    if let Error::InvalidCertificate(CertificateError::NotValidForNameContext { presented, .. }) = &mut error
+        && let Some(common) = holder.common_name.as_ref().filter(|_| !holder.names_hosts)
+    {
+        presented.push(format!(
+            "its common name {common:?}, which counts as a DNS name and never as an IP address"
+        ));
+    }
+    error
 }
 
 /// The host, if the certificate names no hosts and is for this one by its common name.

@@ -34,7 +34,8 @@ impl RegistrySecurity {
     /// inter-broker listener, and listeners that fewer clients can reach than the registry, are the last choice.
     ///
     /// A registry on loopback also admits anonymous clients if a plaintext client listener on loopback does: whoever reaches
-    /// one reaches the other. Returns `None` if no listener qualifies.
+    /// one reaches the other. If the chosen listener has no SASL, the strictest one that has checks the credentials that clients
+    /// send. Returns `None` if no listener qualifies.
     #[must_use]
     pub fn choose(config: &BrokerConfig, address: &str, requested: SecurityProtocol) -> Option<Self> {
         let is_local = ListenAddress::parse(address).is_ok_and(|address| address.is_local());
@@ -65,10 +66,18 @@ impl RegistrySecurity {
         let open = listeners.into_iter().find(is_open_locally);
         let listener =
             open.filter(|_| is_local && requested == SecurityProtocol::Plaintext).unwrap_or(strictest);
-        let sasl = config.sasl.get(&strictest.name).map(|sasl| {
-            let mechanisms =
-                sasl.mechanisms.iter().filter_map(|mechanism| Mechanism::from_name(&mechanism.name));
-            (strictest.name.clone(), mechanisms.collect())
+        let sasl = config.sasl.get_key_value(&strictest.name).or_else(|| {
+            let all: Vec<&Listener> = config.client_listeners().filter(|it| it.protocol.has_sasl()).collect();
+            config.sasl.get_key_value(&all.into_iter().rev().max_by_key(strictness)?.name)
+        });
+        let sasl = sasl.map(|(name, sasl)| {
+            // Anyone can make an unsigned token, so only the listener that the registry follows may accept one.
+            let mechanisms = sasl.mechanisms.iter().filter_map(|own| {
+                let is_trusted = *name == strictest.name || own.oauthbearer.jwks_url.is_some();
+                Mechanism::from_name(&own.name)
+                    .filter(|it| is_trusted || !matches!(it, Mechanism::OAuthBearer))
+            });
+            (name.clone(), mechanisms.collect())
         });
         Some(Self {
             listener: listener.name.clone(),
@@ -95,7 +104,7 @@ impl RegistrySecurity {
 
     /// Whether the broker must be consulted. A client certificate alone is verified by the handshake.
     pub(super) fn checks_clients(&self) -> bool {
-        self.requires_sasl() || self.has_authorizer
+        self.sasl.is_some() || self.has_authorizer
     }
 
     fn requires_sasl(&self) -> bool {
@@ -140,6 +149,7 @@ impl ClientChecker {
                     return Ok(Some(permissions));
                 }
             }
+            return Ok(None);
         }
         if self.security.requires_sasl() {
             return Ok(None);
@@ -215,7 +225,7 @@ mod tests {
     #[test]
     fn a_plaintext_listener_opens_the_registry_only_to_those_who_reach_it() {
         let no_flags = SecurityProtocol::Plaintext;
-        assert!(!choose(OPEN_AND_SASL, &[], "127.0.0.1:3", no_flags).checks_clients());
+        assert!(!choose(OPEN_AND_SASL, &[], "127.0.0.1:3", no_flags).requires_sasl());
         assert!(choose(OPEN_AND_SASL, &[], "0.0.0.0:3", no_flags).requires_sasl());
         assert!(choose(OPEN_AND_SASL, &[], "127.0.0.1:3", SecurityProtocol::SaslPlaintext).requires_sasl());
         let acls = [("authorizer.class.name", klamm_config::STANDARD_AUTHORIZER)];

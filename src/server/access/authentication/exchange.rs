@@ -1,6 +1,6 @@
 //! The server side of a SASL exchange, for every mechanism: client tokens in, challenges out, and finally a principal.
 
-use klamm_config::NODE_USER;
+use klamm_config::{NODE_PASSWORD_HINT, NODE_USER};
 use klamm_metadata::Image;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
 use klamm_security::oauthbearer::{Bearer, INVALID_TOKEN};
@@ -143,7 +143,8 @@ fn proved(last: Vec<u8>, principal: Principal, expires_ms: Option<i64>) -> Step 
 }
 
 fn about(user: &str, refused: &AuthenticationError) -> AuthenticationError {
-    AuthenticationError::new(format!("{:?}: {refused}", shown(user)))
+    let hint = if user == NODE_USER { NODE_PASSWORD_HINT } else { "" };
+    AuthenticationError::new(format!("{:?}: {refused}{hint}", shown(user)))
 }
 
 /// An unknown user is compared against a dummy password, so that timing does not reveal who exists.
