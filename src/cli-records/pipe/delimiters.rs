@@ -4,22 +4,57 @@ use klamm_client::Fetched;
 use klamm_record::RecordRef;
 use memchr::memmem;
 
+use crate::consume::RecordFormat;
+
 /// Checks records until it has found one.
 #[derive(Debug, Default)]
 pub(crate) struct DelimiterCheck {
     /// Empty if records are not delimited.
     delimiter: Vec<u8>,
     key_delimiter: Option<Vec<u8>>,
+    /// With a format string, how often that prints the delimiter for each record.
+    count_in_format: Option<usize>,
     warning: Option<String>,
 }
 
 impl DelimiterCheck {
     pub(crate) fn new(delimiter: &str, key_delimiter: Option<&str>) -> anyhow::Result<Self> {
         let (delimiter, key_delimiter) = super::delimiters(delimiter, key_delimiter)?;
-        Ok(Self { delimiter, key_delimiter, warning: None })
+        Ok(Self { delimiter, key_delimiter, ..Self::default() })
     }
 
-    pub(crate) fn check(&mut self, fetched: &Fetched, record: &RecordRef<'_>) {
+    /// Checks for the delimiter that a format string ends with.
+    pub(crate) fn of_format(format: &RecordFormat) -> Self {
+        let RecordFormat::Format(format) = format else { return Self::default() };
+        let Some((delimiter, count)) = format.record_delimiter() else { return Self::default() };
+        Self { delimiter: delimiter.to_vec(), count_in_format: Some(count), ..Self::default() }
+    }
+
+    /// `written` is the record as the command receives it.
+    pub(crate) fn check(&mut self, fetched: &Fetched, record: &RecordRef<'_>, written: &[u8]) {
+        let problem = match self.count_in_format {
+            Some(count) => self.in_formatted(written, count),
+            None => self.in_delimited(record),
+        };
+        let Some(problem) = problem else { return };
+        let warning = format!(
+            "{}-{}, offset {}: {problem}. Further such records are not reported",
+            fetched.topic, fetched.partition, record.offset,
+        );
+        *self = Self { warning: Some(warning), ..Self::default() };
+    }
+
+    fn in_formatted(&self, written: &[u8], count: usize) -> Option<String> {
+        (memmem::find_iter(written, &self.delimiter).count() > count).then(|| {
+            format!(
+                "the record contains the delimiter '{}' that ends the format, so the command receives it as several \
+                 records; use '--json', or an encoding such as %s{{base64}}",
+                self.delimiter.escape_ascii()
+            )
+        })
+    }
+
+    fn in_delimited(&self, record: &RecordRef<'_>) -> Option<String> {
         let key = record.key.filter(|_| self.key_delimiter.is_some());
         let contains = |part: Option<&[u8]>, delimiter: &[u8]| {
             !delimiter.is_empty() && part.is_some_and(|part| memmem::find(part, delimiter).is_some())
@@ -31,17 +66,12 @@ impl DelimiterCheck {
             Some(own) if contains(key, own) => {
                 ("key", 'K', own, "the command cannot tell where the key ends")
             }
-            _ => return,
+            _ => return None,
         };
-        let warning = format!(
-            "{}-{}, offset {}: the {part} contains the delimiter '{}', so {effect}; use '--json', or another delimiter \
-             with '-{flag}'. Further such records are not reported",
-            fetched.topic,
-            fetched.partition,
-            record.offset,
+        Some(format!(
+            "the {part} contains the delimiter '{}', so {effect}; use '--json', or another delimiter with '-{flag}'",
             delimiter.escape_ascii(),
-        );
-        *self = Self { warning: Some(warning), ..Self::default() };
+        ))
     }
 
     /// The warning about the first such record, once.

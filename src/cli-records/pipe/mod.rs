@@ -247,13 +247,14 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
 }
 
 fn plan(args: &Args) -> anyhow::Result<Plan> {
+    let input_format = input_format(args)?;
     Ok(Plan {
         command: args.command.clone(),
-        input_format: input_format(args)?,
         delimiters: match format_of(args, args.stdin.as_ref(), "stdin") {
-            Some(_) => DelimiterCheck::default(),
+            Some(_) => DelimiterCheck::of_format(&input_format),
             None => DelimiterCheck::new(&args.delimiter, args.key_delimiter.as_deref())?,
         },
+        input_format,
         splitter: splitter(args)?,
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,

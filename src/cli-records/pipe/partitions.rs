@@ -205,12 +205,12 @@ impl Partitions {
                 if is_full {
                     return Ok(ControlFlow::Break(()));
                 }
-                delimiters.check(fetched, record);
-                let offset = record.offset.0;
+                let (offset, start) = (record.offset.0, batch.input.len());
                 let written = input_format.write((fetched, header, record), batch.records, &mut batch.input);
                 written.map_err(|why| {
                     anyhow::anyhow!("the record at offset {offset} does not fit the format: {why}")
                 })?;
+                delimiters.check(fetched, record, &batch.input[start..]);
                 batch.offsets = (if batch.records == 0 { offset } else { batch.offsets.0 }, offset);
                 batch.records += 1;
                 batch.next = (offset + 1, header.leader_epoch.0);

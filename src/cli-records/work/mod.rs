@@ -149,6 +149,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // A lone record ends with the input, whatever it contains.
     let delimiter = if args.batch > 1 { &args.delimiter } else { "" };
     let delimiters = match format {
+        Some(_) if args.batch > 1 => DelimiterCheck::of_format(&input_format),
         Some(_) => DelimiterCheck::default(),
         None => DelimiterCheck::new(delimiter, args.key_delimiter.as_deref())?,
     };

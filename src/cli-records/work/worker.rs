@@ -220,7 +220,7 @@ impl<'a> Worker<'a> {
             {
                 fault.get_or_insert((span.first, why));
             }
-            self.delimiters.check(&acquired.fetched, record);
+            self.delimiters.check(&acquired.fetched, record, &input);
             self.received += 1;
             let key_and_headers =
                 if self.args.batch == 1 { job::key_and_headers(record) } else { BTreeMap::new() };

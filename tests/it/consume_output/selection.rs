@@ -69,7 +69,11 @@ fn pipe_warns_once_of_values_that_contain_its_delimiter() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t", "-D", ";", "-k", "a:b"], "one;two\nlines;three\nmore;");
-    let cases: [(&[&str], &str); 4] = [
+    let cases: [(&[&str], &str); 8] = [
+        (&["--stdin", "%k %s\\n"], "t-0, offset 1: the record contains the delimiter '\\n'"),
+        (&["--stdin", "%k\\n%s{hex}\\n"], ""),
+        (&["--stdin", "%S %s\\n"], ""),
+        (&["-f", "%s\\0"], ""),
         (&["--batch", "1"], "t-0, offset 1: the value contains the delimiter '\\n'"),
         (&["-D", "\\0", "-K", ":"], "t-0, offset 0: the key contains the delimiter ':'"),
         (&["-D", "\\0"], ""),
