@@ -2,7 +2,7 @@
 //!
 //! Output: `{"topic","partition","offset","timestamp","timestamp_type","key","value","headers":[{"key","value"}]}`.
 //! Bytes that are not UTF-8 are written under the same name with the suffix `_base64`. A key or value that is neither
-//! a string nor null stands for its own text.
+//! a string nor null stands for its own text, unless `key_schema_id` or `value_schema_id` says that it was decoded.
 //!
 //! Input: the same, or the output of `kcat -J` (`payload`, `ts`, `tstype`, headers as a flat array). Unknown fields are
 //! errors, so that a mistyped `"vlaue"` does not become a tombstone.
@@ -13,6 +13,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_query::json::{self, first_special};
 use klamm_record::HeaderRef;
+use klamm_schemas::prefix::SchemaId;
 use serde_json::{Map, Value};
 
 use super::output::{timestamp_type_name, write_decimal};
@@ -89,7 +90,16 @@ fn write_with(record: &RecordView<'_>, out: &mut Vec<u8>, write_value: impl FnOn
         write_header(header, out);
         out.push(b'}');
     }
-    out.extend_from_slice(b"]}\n");
+    out.push(b']');
+    for (name, id) in ["key", "value"].into_iter().zip(record.schema_ids) {
+        let field = match id {
+            None => continue,
+            Some(SchemaId::Id(id)) => format!(",\"{name}_schema_id\":{id}"),
+            Some(guid) => format!(",\"{name}_schema_id\":\"{guid}\""),
+        };
+        out.extend_from_slice(field.as_bytes());
+    }
+    out.extend_from_slice(b"}\n");
 }
 
 /// A part that was decoded with a schema is embedded as JSON instead of as a string.
@@ -237,6 +247,16 @@ fn parse_with_parts_as_text(line: &[u8], has_schemas: (bool, bool)) -> Result<Va
     }
     let mut value = parse(&rest)?;
     for (name, text) in embedded {
+        let (has_schema, id, flag) = match name {
+            "key" => (has_schemas.0, "key_schema_id", "--key-schema"),
+            _ => (has_schemas.1, "value_schema_id", "--schema"),
+        };
+        if !has_schema && !value[id].is_null() {
+            return Err(format!(
+                "the {name} was decoded with a schema ({id:?}) and would be written as JSON text: copy its bytes with \
+                 'klamm consume --no-schemas', or encode it again with '{flag} SUBJECT'"
+            ));
+        }
         value[name] = String::from_utf8_lossy(text).into();
     }
     Ok(value)
@@ -390,6 +410,7 @@ mod tests {
     fn view<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
         RecordView {
             is_decoded: (false, false),
+            schema_ids: [None; 2],
             topic: "t",
             partition: 2,
             offset: 7,
@@ -482,6 +503,22 @@ mod tests {
             read_with(br#"{"k\u0065y":"a","value":{"sum":1234567890123.4567}}"#, (true, true)).unwrap();
         assert_eq!(record.key.as_deref(), Some(&br#""a""#[..]));
         assert_eq!(record.value.as_deref(), Some(&br#"{"sum":1234567890123.4567}"#[..]));
+    }
+
+    #[test]
+    fn decoded_parts_are_read_only_with_a_schema_or_as_strings() {
+        let decoded = |key: &'static [u8]| RecordView {
+            is_decoded: (true, true),
+            schema_ids: [Some(SchemaId::Id(1)), Some(SchemaId::Id(2))],
+            ..view(Some(key), Some(b"{}"))
+        };
+        let line = print(&decoded(b"7"));
+        assert!(line.ends_with("\"headers\":[],\"key_schema_id\":1,\"value_schema_id\":2}\n"), "{line}");
+        assert!(read_with(line.as_bytes(), (false, true)).unwrap_err().contains("'--key-schema SUBJECT'"));
+        assert!(read_with(line.as_bytes(), (true, false)).unwrap_err().contains("'--schema SUBJECT'"));
+        assert!(read_with(line.as_bytes(), (true, true)).is_ok());
+        let record = read_with(print(&decoded(b"\"a\"")).as_bytes(), (false, true)).unwrap();
+        assert_eq!(record.key.as_deref(), Some(&b"a"[..]));
     }
 
     proptest::proptest! {

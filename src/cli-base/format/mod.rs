@@ -12,6 +12,7 @@ mod verbs;
 use std::borrow::Cow;
 
 use klamm_record::{HeaderRef, TimestampType};
+use klamm_schemas::prefix::SchemaId;
 
 /// The only named format; all others are strings of verbs.
 pub const JSON: &str = "json";
@@ -36,6 +37,8 @@ pub struct RecordView<'a> {
     pub value: Option<&'a [u8]>,
     /// Whether the key and the value were decoded to JSON with a schema.
     pub is_decoded: (bool, bool),
+    /// The registered schemas that the key and the value were decoded with.
+    pub schema_ids: [Option<SchemaId>; 2],
     /// In order, including duplicate keys.
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,

@@ -130,6 +130,29 @@ impl OutputFormat {
         Self { is_for_terminal: true, ..self }
     }
 
+    /// The delimiter that ends each record, and how often the format itself prints it. `None` if a reader has to find
+    /// the end of a record in another way, such as by a length.
+    #[must_use]
+    pub fn record_delimiter(&self) -> Option<(&[u8], usize)> {
+        let Step::Literal(last) = self.steps.last()? else { return None };
+        let delimiter: &[u8] = match last.last()? {
+            b'\n' | b'\0' => &last[last.len() - 1..],
+            _ => last,
+        };
+        let count_in = |literal: &[u8]| memchr::memmem::find_iter(literal, delimiter).count();
+        let has_delimiter = |step: &HeaderStep| matches!(step, HeaderStep::Literal(it) if count_in(it) > 0);
+        let mut count = 0;
+        for step in &self.steps {
+            match step {
+                Step::Literal(literal) => count += count_in(literal),
+                Step::Number(Number::ValueLength, _) => return None,
+                Step::Headers(steps) if steps.iter().any(has_delimiter) => return None,
+                _ => {}
+            }
+        }
+        Some((delimiter, count))
+    }
+
     /// Returns the delimiter if the format is only the value and a delimiter, so that the caller can skip all other
     /// fields.
     #[must_use]
@@ -413,6 +436,7 @@ mod tests {
     fn record() -> RecordView<'static> {
         RecordView {
             is_decoded: (false, false),
+            schema_ids: [None; 2],
             topic: "orders",
             partition: 3,
             offset: 42,

@@ -14,6 +14,9 @@ use tokio::runtime::Handle;
 use super::client::Registry;
 use super::fetch::is_unknown_id;
 
+/// The nesting up to which keys are compared.
+const KEY_DEPTH_MAX: usize = 128;
+
 /// How records with a schema are decoded.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct DecodingArgs {
@@ -25,6 +28,11 @@ pub struct DecodingArgs {
     /// schema "bytes" with a length, and Protobuf message indexes that count map fields
     #[arg(long)]
     legacy_encoding: bool,
+
+    /// Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema
+    /// registry
+    #[arg(long, conflicts_with = "url")]
+    pub no_schemas: bool,
 }
 
 /// Decodes records to JSON. Records without a schema id are left unchanged.
@@ -48,6 +56,8 @@ enum Side {
 pub struct Decoded {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
+    /// The schemas of the key and the value.
+    pub schema_ids: [Option<SchemaId>; 2],
     compared: Option<Vec<u8>>,
 }
 
@@ -70,6 +80,26 @@ impl Decoded {
         let shown = self.over(record);
         RecordRef { value: self.compared.as_deref().or(shown.value), ..shown }
     }
+
+    /// Whether the decoded key equals the JSON `text`, or is a string of that text.
+    pub fn has_key(&self, text: &[u8]) -> bool {
+        let parse = |json: &[u8]| Json::parse(json, KEY_DEPTH_MAX).ok();
+        self.key.as_deref().and_then(parse).is_some_and(|key| {
+            key.as_str().map(str::as_bytes) == Some(text) || parse(text).is_some_and(|it| is_equal(&it, &key))
+        })
+    }
+}
+
+/// Numbers are compared by their exact values, and objects in any order.
+fn is_equal(one: &Json, other: &Json) -> bool {
+    if let Some((one, other)) = one.as_array().zip(other.as_array()) {
+        return one.len() == other.len() && one.iter().zip(other).all(|(one, other)| is_equal(one, other));
+    }
+    if let Some((one, other)) = one.as_object().zip(other.as_object()) {
+        return one.len() == other.len()
+            && one.iter().all(|(name, value)| other.get(name).is_some_and(|it| is_equal(value, it)));
+    }
+    one == other || one.as_decimal().is_some_and(|number| other.as_decimal() == Some(number))
 }
 
 impl Decoder {
@@ -80,13 +110,23 @@ impl Decoder {
 
     /// Fails if a schema cannot be fetched or the data does not match it.
     pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, String> {
-        let key = self.part(topic, record, Side::Key).map_err(|error| format!("the key: {error:#}"))?;
-        let value = self.part(topic, record, Side::Value).map_err(|error| format!("the value: {error:#}"))?;
+        let mut part = |side, name: &str| {
+            let part = self.part(topic, record, side);
+            part.map(Option::unzip)
+                .map_err(|error| format!("the {name}: {error:#} ('--no-schemas' turns decoding off)"))
+        };
+        let ((key_id, key), (value_id, value)) = (part(Side::Key, "key")?, part(Side::Value, "value")?);
         let (value, compared) = value.map(|part| (part.json, part.compared)).unzip();
-        Ok(Decoded { key: key.map(|part| part.json), value, compared: compared.flatten() })
+        let schema_ids = [key_id, value_id];
+        Ok(Decoded { key: key.map(|part| part.json), value, schema_ids, compared: compared.flatten() })
     }
 
-    fn part(&mut self, topic: &str, record: &RecordRef<'_>, side: Side) -> anyhow::Result<Option<Part>> {
+    fn part(
+        &mut self,
+        topic: &str,
+        record: &RecordRef<'_>,
+        side: Side,
+    ) -> anyhow::Result<Option<(SchemaId, Part)>> {
         let (bytes, header) = match side {
             Side::Key => (record.key, KEY_HEADER),
             Side::Value => (record.value, VALUE_HEADER),
@@ -105,7 +145,7 @@ impl Decoder {
         let Some(schema) = schema else { return Ok(None) };
         match self.payload(&schema, indexes, data, side) {
             Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => Ok(None),
-            part => part.map(Some),
+            part => part.map(|part| Some((id, part))),
         }
     }
 
@@ -186,5 +226,24 @@ impl Decoder {
         };
         self.known.entry(topic.to_owned()).or_default().insert((side, id), schema.clone());
         Ok(schema)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_compared_with_every_digit() {
+        for (key, text, is_same) in [
+            (r#"{"a":[1.50],"b":null}"#, r#"{"b": null, "a": [15e-1]}"#, true),
+            (r#""anna""#, "anna", true),
+            (r#"{"a":1}"#, r#"{"a":1,"b":2}"#, false),
+            ("[123456789012345678901]", "[123456789012345678902]", false),
+            ("0.10000000000000000001", "0.1", false),
+        ] {
+            let decoded = Decoded { key: Some(key.into()), ..Decoded::default() };
+            assert_eq!(decoded.has_key(text.as_bytes()), is_same, "{key} {text}");
+        }
     }
 }

@@ -91,6 +91,7 @@ fn view_in(target: &Target, offset: Offset, timestamp_ms: i64) -> RecordView<'_>
         key: None,
         value: None,
         is_decoded: (false, false),
+        schema_ids: [None; 2],
         headers: Default::default(),
         batch: BatchInfo::default(),
         log: LogOffsets::default(),

@@ -81,7 +81,7 @@ Examples:
   klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration --from 1000 --to 1010
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --from @-15m | jq .value
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schemas http://localhost:8081 --where '.id == 7'
-  klamm dump-segment /backup/orders-0/*.log --print-data-log --skip-record-metadata --json |
+  klamm dump-segment /backup/orders-0/*.log --print-data-log --skip-record-metadata --no-schemas --json |
     klamm produce --json orders
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
 pub struct Args {
@@ -275,8 +275,8 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let records = args.kafka.records(output.is_terminal() && !args.raw);
     let conditions = Conditions::compile(&args.conditions)?;
     let runtime = Runtime::new(1)?;
-    let registry =
-        args.registry.named().map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
+    let url = args.registry.named().filter(|_| !args.decoding.no_schemas);
+    let registry = url.map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
     let mut dump = Dump::new(
         RealDisk::new(),
         &args.kafka,

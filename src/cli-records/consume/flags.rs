@@ -121,6 +121,9 @@ pub(super) fn decoder(
     asking: &Runtime,
     output: &mut Output,
 ) -> anyhow::Result<Option<decoding::Decoder>> {
+    if format.decoding.no_schemas {
+        return Ok(None);
+    }
     let found = asking.block_on(registry.resolved_or_advertised(connection, output))?;
     let registry = found.named().map(|_| found.registry(config)).transpose()?;
     Ok(registry

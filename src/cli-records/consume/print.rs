@@ -58,19 +58,20 @@ impl RecordFormat {
         iteration: u64,
         buffer: &mut Vec<u8>,
     ) -> Result<(), String> {
-        self.write_decoded((fetched, batch, record), (false, false), iteration, buffer)
+        self.write_decoded((fetched, batch, record), &Decoded::default(), iteration, buffer)
             .map_err(|error| error.to_string())
     }
 
-    /// Like `write`. `is_decoded` says whether the key and the value are JSON decoded with a schema.
+    /// Like `write`. `record` already has the parts of `decoded`.
     pub(super) fn write_decoded(
         &self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
-        is_decoded: (bool, bool),
+        decoded: &Decoded,
         iteration: u64,
         buffer: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
-        let view = RecordView { is_decoded, ..view(fetched, batch, record) };
+        let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
+        let view = RecordView { is_decoded, schema_ids: decoded.schema_ids, ..view(fetched, batch, record) };
         match self {
             Self::Json => json::write(&view, buffer),
             Self::TerminalJson => {
@@ -325,9 +326,8 @@ impl Printer {
         let read = fetched.read(reading, |batch, record| {
             let decoded = decode(&mut self.decoder, &fetched.topic, record)?;
             let shown = decoded.over(record);
-            let is_decoded = (decoded.key.is_some(), decoded.value.is_some());
             match self.selection.has(&fetched.topic, &decoded, record) {
-                Ok(true) => self.one((fetched, batch, &shown), is_decoded, sink)?,
+                Ok(true) => self.one((fetched, batch, &shown), &decoded, sink)?,
                 Ok(false) => {}
                 Err(error) => self.skip(fetched, record.offset.0, error, sink)?,
             }
@@ -357,13 +357,13 @@ impl Printer {
     fn one(
         &mut self,
         (fetched, batch, record): (&Fetched, &BatchHeader, &RecordRef<'_>),
-        is_decoded: (bool, bool),
+        decoded: &Decoded,
         sink: &mut ChunkedWriter<'_>,
     ) -> Result<(), PrintError> {
         let begin = self.buffer.len();
         if let Err(why) = self.record_format.write_decoded(
             (fetched, batch, record),
-            is_decoded,
+            decoded,
             self.printed,
             &mut self.buffer,
         ) {
@@ -434,6 +434,7 @@ fn view<'a>(fetched: &'a Fetched, batch: &BatchHeader, record: &RecordRef<'a>) -
         key: record.key,
         value: record.value,
         is_decoded: (false, false),
+        schema_ids: [None; 2],
         headers: record.headers.iter().collect(),
         batch: BatchInfo {
             leader_epoch: batch.leader_epoch.0,

@@ -137,12 +137,7 @@ impl<'a> RecordPrinter<'a> {
     fn has_key(&mut self, topic: &str, record: &RecordRef<'_>) -> bool {
         let Some(key) = self.key.as_deref().filter(|key| record.key != Some(key)) else { return true };
         let Some(decoder) = &mut self.printer.decoder else { return false };
-        let decoded =
-            decoder.decode(topic, &RecordRef { value: None, ..*record }).ok().and_then(|decoded| decoded.key);
-        let parse = |json: &[u8]| serde_json::from_slice::<serde_json::Value>(json).ok();
-        decoded.as_deref().and_then(parse).is_some_and(|decoded| {
-            decoded.as_str().map(str::as_bytes) == Some(key) || parse(key) == Some(decoded)
-        })
+        decoder.decode(topic, &RecordRef { value: None, ..*record }).is_ok_and(|decoded| decoded.has_key(key))
     }
 
     fn decode(
@@ -175,7 +170,7 @@ impl<'a> RecordPrinter<'a> {
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let (decoded, offset) = (self.decode(fetched, record, output)?, record.offset.0);
-        let (shown, is_decoded) = (decoded.over(record), (decoded.key.is_some(), decoded.value.is_some()));
+        let shown = decoded.over(record);
         let Self { printer, layout, buffer, .. } = self;
         buffer.clear();
         if let Some(layout) = layout {
@@ -183,7 +178,7 @@ impl<'a> RecordPrinter<'a> {
         } else {
             match printer.record_format.write_decoded(
                 (fetched, batch, &shown),
-                is_decoded,
+                &decoded,
                 printer.printed,
                 buffer,
             ) {

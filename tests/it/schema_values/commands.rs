@@ -91,6 +91,32 @@ fn json_numbers_and_union_branches_survive_a_copy() {
 }
 
 #[test]
+fn decoded_records_are_not_copied_as_text() {
+    let shell = Shell::start();
+    shell.register("t-value", "a.avsc", &record("Sale", "id", r#""int""#), &[]);
+    shell.produce(&["t", "--schema=t-value"], "{\"id\":1}\n").well();
+    let said = shell.produce(&["copy", "--json"], &shell.consume(&["t", "--json"])).failed(1);
+    assert!(said.contains("--no-schemas") && said.contains("--schema SUBJECT"), "{said}");
+
+    let with_registry = |words: &[&str]| {
+        let url = shell.url.trim_start_matches("--schemas=");
+        run(klamm().args(words).env("KLAMM_BOOTSTRAP", shell.broker.address()).env("KLAMM_SCHEMAS", url))
+    };
+    let stored = with_registry(&["consume", "t", "-e", "--json", "--no-schemas"]).well();
+    shell.produce(&["copy", "--json"], &stored).well();
+    assert_eq!(
+        with_registry(&["consume", "copy", "-e", "--no-schemas", "-f", "%s{hex}"]).well(),
+        "000000000102"
+    );
+
+    shell.produce(&["binary", "--json"], r#"{"key":"k","value_base64":"AAAAACo="}"#).well();
+    for line in [&["consume", "binary", "-e"][..], &["tail", "binary", "-e"], &["get", "binary", "k"]] {
+        assert!(with_registry(line).failed(1).contains("'--no-schemas'"));
+        assert_eq!(with_registry(&[line, &["--no-schemas"]].concat()).well(), "\0\0\0\0*\n");
+    }
+}
+
+#[test]
 fn a_topic_is_read_with_the_schemas_of_its_subjects_context() {
     let shell = Shell::start();
     for (context, field) in [("", "plain"), (":.team:", "team")] {
