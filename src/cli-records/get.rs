@@ -32,8 +32,8 @@ const FIRST_OFFSETS: i64 = 64;
 /// Print the newest value of a key.
 ///
 /// get computes the key's partition as the Java client and 'klamm produce' do, and reads that partition backward from
-/// its end. Records of open and aborted transactions do not count. If the newest record is a tombstone, the key has no
-/// value.
+/// its end. Records of open and aborted transactions do not count, and neither do those after the start of an open
+/// transaction. If the newest record is a tombstone, the key has no value.
 ///
 /// The key is in another partition if its producer used another partitioner, or if the topic has gained partitions.
 /// Clients based on librdkafka, such as kcat, need '--partitioner crc32'; --all-partitions finds a key anywhere.
@@ -125,12 +125,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let exit = printing.run(output, |reader, printer| {
         printer.key = Some(search.key.clone());
         let (partitions, hint) = partitions(&search, reader, printer)?;
-        let mut spans = reader.runtime.block_on(reader.source.spans(partitions, &Range::default()))?;
+        let spans = visible_spans(partitions, reader)?;
         let tombstone = if args.all {
             if printing.is_for_people {
                 printer.layout = Some(View::new(&spans, false, ColorChoice::Auto).into_layout());
             }
-            merge::print_all(&mut spans, reader, printer).map(|()| None)?
+            merge::print_all(&spans, reader, printer).map(|()| None)?
         } else {
             print_newest(&spans, reader, printer)?
         };
@@ -213,18 +213,36 @@ fn partitions(
     Ok((found, described))
 }
 
+/// Warns of the partitions that end early because of an open transaction.
+fn visible_spans(partitions: Vec<TopicPartition>, reader: &mut Reader<'_>) -> anyhow::Result<Vec<Span>> {
+    // Looked up first, so that records written in the meantime do not appear to be withheld.
+    let ends = reader.runtime.block_on(reader.source.high_watermarks(&partitions))?;
+    let spans = reader.runtime.block_on(reader.source.stable_spans(partitions, &Range::default()))?;
+    for Span { partition, latest, .. } in &spans {
+        if ends.get(partition).copied().flatten().is_some_and(|end| *latest < end) {
+            reader.output.warn(format_args!(
+                "{partition}: an open transaction hides the records from offset {latest} on, which may have a newer \
+                 value; '--uncommitted' includes them"
+            ));
+        }
+    }
+    Ok(spans)
+}
+
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
 fn print_newest(
     spans: &[Span],
     reader: &mut Reader<'_>,
     printer: &mut RecordPrinter<'_>,
 ) -> anyhow::Result<Option<String>> {
-    let (mut backward, mut last) = (Backward::new(spans, FIRST_OFFSETS), BTreeMap::<Place, Held>::new());
+    reader.source.skip_corrupt();
+    let (mut backward, mut last) = (Backward::for_last(spans, FIRST_OFFSETS), BTreeMap::<Place, Held>::new());
     while backward.read(reader, |reader, fetched| {
         let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
         reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)), printer)
     })? {
-        backward.step(|_, window| window.selected == 0);
+        let has_failed = reader.notices.exit() == Exit::Failed;
+        backward.step(|_, window| window.selected == 0 && !has_failed);
     }
     // A newer record may be in what could not be read.
     if reader.notices.exit() == Exit::Failed {

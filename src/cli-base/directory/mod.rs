@@ -9,12 +9,14 @@
 //! [`findings`].
 
 mod checks;
+mod chosen;
 mod findings;
 mod lag;
 mod metadata;
 mod omissions;
 mod records;
 mod salvage;
+mod stable;
 mod stream;
 mod transactions;
 
@@ -374,6 +376,7 @@ impl Directory {
             damage.retain(|damage| damage.offsets.end != result);
             log.cursor(result + -1).read_intact(1, result, |found| damage.push(found))?;
         }
+        damage.retain(|damage| !self.is_left_out(partition, damage));
         damage.iter().filter(is_before).for_each(|damage| self.finding_of(damage).report());
         Ok(match found {
             Some(found) => known(found.offset, Some(found.leader_epoch), Some(found.timestamp_ms)),

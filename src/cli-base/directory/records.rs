@@ -33,6 +33,8 @@ pub struct PartitionReader {
     notices: VecDeque<Finding>,
     /// All partitions of the topic are being read, so partitions added by recreating it are read too.
     is_of_whole_topic: bool,
+    /// Whether a corrupt batch is a notice instead of the end of the partition.
+    skips_corrupt: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +74,13 @@ impl PartitionReader {
             stage: Stage::Opened,
             notices: VecDeque::new(),
             is_of_whole_topic: false,
+            skips_corrupt: directory.skips_damage(),
         }
+    }
+
+    /// Makes the reader report a corrupt batch and continue after it.
+    pub fn skip_corrupt(&mut self) {
+        self.skips_corrupt = true;
     }
 
     /// The next event; `None` if a following reader has to wait.
@@ -132,7 +140,10 @@ impl PartitionReader {
         self.stage = Stage::Reading;
         if self.log.log_start_offset().is_ok_and(|start| self.position <= start.0) {
             // Outside its log directory, a trimmed log begins before its first leader epoch, and has lost nothing.
-            let is_loss = |damage: &Damage| self.directory.salvage.is_none() || !damage.offsets.is_empty();
+            let is_loss = |damage: &Damage| {
+                (self.directory.salvage.is_none() || !damage.offsets.is_empty())
+                    && !self.directory.is_left_out(&self.assignment.partition, damage)
+            };
             let damage = self.log.damage_at_start().map(|damage| damage.filter(is_loss));
             self.note(damage);
         }
@@ -153,7 +164,18 @@ impl PartitionReader {
         if self.directory.skips_damage() {
             self.omissions.add_lost(&damage.offsets);
         }
-        self.notices.push_back(self.directory.finding_of(damage));
+        let whole = self.whole_gap(damage);
+        self.notices.push_back(self.directory.finding_of(whole.as_ref().unwrap_or(damage)));
+    }
+
+    /// A cursor that starts within a gap between segments does not know where the gap begins, or which file is missing.
+    fn whole_gap(&self, damage: &Damage) -> Option<Damage> {
+        if damage.position.is_some() || damage.offsets.start.0 != self.assignment.start {
+            return None;
+        }
+        let is_whole =
+            |it: &Damage| it.offsets.end == damage.offsets.end && it.offsets.start < damage.offsets.start;
+        self.log.damage_from(Offset::ZERO).ok()?.into_iter().find(is_whole)
     }
 
     fn note(&mut self, checked: Result<Option<Damage>, StorageError>) {
@@ -185,6 +207,12 @@ impl PartitionReader {
                 self.cursor.seek(Offset(self.position));
                 return self.follow_retention(end);
             }
+            Err(StorageError::Damaged(damage))
+                if self.directory.is_left_out(&self.assignment.partition, &damage) =>
+            {
+                self.position = self.cursor.next_offset().0;
+                return self.read(is_committed_only);
+            }
             Err(StorageError::Damaged(damage)) => return self.skip_damage(&damage).map(|()| None),
             Err(error) => return Err(unreadable(error)),
         };
@@ -200,11 +228,11 @@ impl PartitionReader {
     /// Continues after missing records. Skipping a corrupt batch is the user's decision, so that is an error.
     fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
-        if damage.kind == DamageKind::Corrupt && !self.directory.skips_damage() {
+        if damage.kind == DamageKind::Corrupt && !self.skips_corrupt {
             let (partition, offset) = (self.assignment.partition.partition, self.position);
             return Err(unreadable(format_args!(
-                "{}. 'klamm consume --skip-damaged' prints every intact batch. To continue after it: -p {partition} \
-                 -o {offset}",
+                "{}. 'klamm consume --skip-damaged' prints every intact batch, and 'klamm consume -p {partition} \
+                 -o {offset}' continues after this one",
                 self.directory.finding_of(damage).text
             )));
         }

@@ -19,6 +19,7 @@ use klamm_storage::{Damage, DamageKind, Disk as _, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
+use super::chosen::ChosenSegments;
 use super::{Directory, Finding, Severity, copy_of_stream, require_log_directory};
 use crate::exit::{in_one_line, usage};
 use crate::partitions::no_such_topic;
@@ -30,6 +31,8 @@ const UNKNOWN_TOPIC: &str = "unknown";
 pub(super) struct Salvage {
     /// Each log, with the outcomes of its transactions once they are needed.
     logs: BTreeMap<TopicPartition, (LogReader, OnceLock<TransactionOutcomes>)>,
+    /// The logs that consist of named files.
+    chosen: BTreeMap<TopicPartition, ChosenSegments>,
     /// Topics that exist, even if all their partitions are lost.
     topics: Vec<TopicName>,
     /// Whether reading continues after a corrupt batch.
@@ -56,7 +59,8 @@ impl Salvage {
         if let Some(outcomes) = known.get() {
             return Ok(outcomes.of(header));
         }
-        let outcomes = log.transaction_outcomes()?;
+        let whole = self.chosen.get(partition).and_then(|chosen| chosen.whole.as_ref());
+        let outcomes = whole.unwrap_or(log).transaction_outcomes()?;
         Ok(known.get_or_init(|| outcomes).of(header))
     }
 
@@ -155,6 +159,7 @@ impl Directory {
             let is_piped = segments.values().all(|segment| segment.copy.is_some());
             let partition =
                 named(&folder).filter(|_| !is_piped).map_or_else(|| unnamed.clone(), |it| it.partition);
+            salvage.chosen.insert(partition.clone(), ChosenSegments::new(&folder, &partition, &segments)?);
             salvage
                 .add(partition.clone(), LogReader::detached(RealDisk::new(), &folder, partition, segments))?;
         }
@@ -180,6 +185,12 @@ impl Directory {
 
     pub(super) fn skips_damage(&self) -> bool {
         self.salvage.as_ref().is_some_and(|salvage| salvage.skips_damage)
+    }
+
+    /// Whether the offsets of `damage` are absent only because the user named other files.
+    pub(super) fn is_left_out(&self, partition: &TopicPartition, damage: &Damage) -> bool {
+        let chosen = self.salvage.as_ref().and_then(|salvage| salvage.chosen.get(partition));
+        chosen.is_some_and(|chosen| chosen.explains(damage))
     }
 
     /// A salvage omits the advice to repair, which needs a whole, writable log directory.

@@ -10,7 +10,7 @@ use klamm_types::{Offset, ProducerId};
 
 use super::{Finding, Severity};
 
-const READ_BYTES: usize = 1 << 20;
+pub(super) const READ_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TxnOutcome {
@@ -37,7 +37,7 @@ impl TxnOutcomes {
         if let Some((_, outcome)) = self.0.get(&producer).filter(|(until, _)| offset < *until) {
             return Ok(*outcome);
         }
-        let (until, outcome) = match next_marker(header, log, end) {
+        let (until, outcome) = match next_marker(producer, offset, log, end) {
             Ok(None) => return Ok(TxnOutcome::Open),
             Ok(Some(marker)) => marker,
             Err(StorageError::Damaged(damage)) => {
@@ -57,13 +57,14 @@ impl TxnOutcomes {
     }
 }
 
-/// The offset and outcome of the next marker of the batch's producer.
-fn next_marker(
-    header: &BatchHeader,
+/// The offset and outcome of the next marker of `producer`.
+pub(super) fn next_marker(
+    producer: ProducerId,
+    from: Offset,
     log: &LogReader,
     end: Offset,
 ) -> Result<Option<(Offset, TxnOutcome)>, StorageError> {
-    let mut ahead = log.cursor(header.base_offset);
+    let mut ahead = log.cursor(from);
     loop {
         let bytes = match ahead.read(READ_BYTES, end) {
             Ok(Some(bytes)) => up_convert(&bytes).unwrap_or_default(),
@@ -71,8 +72,7 @@ fn next_marker(
             Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => continue,
             Err(error) => return Err(error),
         };
-        let mut own =
-            batches(&bytes).map_while(Result::ok).filter(|it| it.header.producer_id == header.producer_id);
+        let mut own = batches(&bytes).map_while(Result::ok).filter(|it| it.header.producer_id == producer);
         if let Some(marker) = own.find(|batch| batch.header.is_control()) {
             let outcome = if marker.is_abort_marker() { TxnOutcome::Aborted } else { TxnOutcome::Committed };
             return Ok(Some((marker.header.base_offset, outcome)));

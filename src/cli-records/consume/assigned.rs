@@ -209,8 +209,8 @@ impl Reader<'_> {
         count: usize,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
-        let mut spans = self.runtime.block_on(self.source.spans(found.to_vec(), &Range::default()))?;
-        self.print_last(&mut spans, count, Order::Timestamp, &mut RecordPrinter::new(printer))?;
+        let spans = self.runtime.block_on(self.source.stable_spans(found.to_vec(), &Range::default()))?;
+        self.print_last(&spans, count, Order::Timestamp, &mut RecordPrinter::new(printer))?;
         if read_options.ends || printer.is_done() {
             return Ok(());
         }

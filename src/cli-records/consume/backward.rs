@@ -12,7 +12,7 @@ use klamm_client::{Assignment, ConsumerEvent, Fetched};
 use super::held::{Added, Held, Order, Place, place_of};
 use super::reader::{Next, Reader};
 use super::single::RecordPrinter;
-use super::source::Span;
+use super::source::{Source, Span};
 
 /// Each round multiplies the number of offsets read by this.
 const GROWTH: i64 = 4;
@@ -22,6 +22,8 @@ pub(crate) struct Backward {
     windows: BTreeMap<Place, Window>,
     /// The number of offsets that each has been read for by the end of the next round.
     reach: i64,
+    /// Only the last selected record of each partition matters, so damage before it is a warning.
+    wants_last_only: bool,
 }
 
 /// The offsets of one partition in the current round.
@@ -29,11 +31,8 @@ pub(crate) struct Window {
     assignment: Assignment,
     /// No round goes below this offset.
     first: i64,
-    /// The offset after the last data of this round.
-    position: i64,
-    /// The records selected in all rounds, and in those before this one.
+    /// The number of records selected in all rounds.
     pub(crate) selected: u64,
-    selected_before: u64,
     /// The highest timestamp of this round.
     newest_ms: Option<i64>,
 }
@@ -46,14 +45,17 @@ impl Backward {
             let window = Window {
                 assignment: span.assignment(start, Some(span.latest)),
                 first: span.start,
-                position: start,
                 selected: 0,
-                selected_before: 0,
                 newest_ms: None,
             };
             (start < span.latest).then(|| (place_of(&span.partition), window))
         };
-        Self { windows: spans.iter().filter_map(window).collect(), reach }
+        Self { windows: spans.iter().filter_map(window).collect(), reach, wants_last_only: false }
+    }
+
+    /// Like [`Self::new`], for the last selected record of each partition. Requires [`Source::skip_corrupt`].
+    pub(crate) fn for_last(spans: &[Span], reach: i64) -> Self {
+        Self { wants_last_only: true, ..Self::new(spans, reach) }
     }
 
     /// Reads one round, and passes its data to `hold`. Returns `false` if nothing was left to read, or on a signal.
@@ -68,14 +70,21 @@ impl Backward {
         let mut consumer =
             reader.start(self.windows.values().map(|window| window.assignment.clone()).collect())?;
         let idle = reader.idle.take();
+        // The damage that no selected record has followed yet.
+        let mut damage = BTreeMap::<Place, Vec<ConsumerEvent>>::new();
         while let Next::ConsumerEvent(pulled) = reader.next(&mut consumer, Duration::MAX)? {
             match &pulled {
                 ConsumerEvent::Data(fetched) => {
                     let added = hold(reader, fetched)?;
-                    if let Some(window) =
-                        self.windows.get_mut(&(Arc::clone(&fetched.topic), fetched.partition))
-                    {
-                        window.position = fetched.next_position().0;
+                    let place = (Arc::clone(&fetched.topic), fetched.partition);
+                    if added.selected > 0 {
+                        damage
+                            .remove(&place)
+                            .into_iter()
+                            .flatten()
+                            .for_each(|event| report_harmless(event, reader));
+                    }
+                    if let Some(window) = self.windows.get_mut(&place) {
                         window.selected += added.selected;
                         window.newest_ms = window.newest_ms.max(added.newest_ms);
                     }
@@ -83,14 +92,22 @@ impl Backward {
                 // Retention has deleted everything before this round.
                 ConsumerEvent::PositionReset { partition, to, .. } => {
                     if let Some(window) = self.windows.get_mut(&place_of(partition)) {
-                        (window.first, window.position) = (*to, *to);
+                        window.first = *to;
                     }
                 }
                 ConsumerEvent::Failed(partition, _) => drop(self.windows.remove(&place_of(partition))),
+                ConsumerEvent::Damage(partition, _) | ConsumerEvent::Failure(partition, _)
+                    if self.wants_last_only =>
+                {
+                    let place = place_of(partition);
+                    damage.entry(place).or_default().push(pulled);
+                    continue;
+                }
                 _ => {}
             }
             reader.report(&pulled);
         }
+        damage.into_values().flatten().for_each(|event| report_harmful(&event, reader));
         reader.idle = idle;
         Ok(!reader.interrupt.is_set())
     }
@@ -103,35 +120,31 @@ impl Backward {
             .retain(|place, window| window.assignment.start > window.first && needs_more(place, window));
         for window in self.windows.values_mut() {
             let end = window.assignment.start;
-            window.position = end.saturating_sub(size).max(window.first);
-            (window.assignment.start, window.assignment.end) = (window.position, Some(end));
-            (window.selected_before, window.newest_ms) = (window.selected, None);
+            window.assignment.start = end.saturating_sub(size).max(window.first);
+            (window.assignment.end, window.newest_ms) = (Some(end), None);
         }
-    }
-
-    /// Ends each span at an open transaction that this round has met, as a broker would. Returns whether an earlier
-    /// round has selected records beyond such an end.
-    fn end_at_open_transactions(&self, reader: &Reader<'_>, spans: &mut [Span]) -> bool {
-        let mut has_overshot = false;
-        for span in spans {
-            if let Some(window) = self.windows.get(&place_of(&span.partition))
-                && let Some(end) = window.assignment.end.filter(|end| window.position < *end)
-                && let Some(offset) = reader.source.open_transaction(&span.partition, window.position, end)
-            {
-                span.latest = offset;
-                has_overshot |= window.selected_before > 0;
-            }
-        }
-        has_overshot
     }
 }
 
+fn report_harmless(damage: ConsumerEvent, reader: &mut Reader<'_>) {
+    if let ConsumerEvent::Damage(partition, text) | ConsumerEvent::Failure(partition, text) = damage {
+        reader.report(&ConsumerEvent::Warning(partition, format!("older records are damaged: {text}")));
+    }
+}
+
+/// The only damage that a broker reveals is a corrupt batch, which is a failure in a directory too.
+fn report_harmful(damage: &ConsumerEvent, reader: &mut Reader<'_>) {
+    if matches!(reader.source, Source::Cluster { .. }) {
+        reader.notices.fail();
+    }
+    reader.report(damage);
+}
+
 impl Reader<'_> {
-    /// Prints the last `count` selected records of all `spans` together. Afterward, each span's `latest` is the offset
-    /// to follow it from.
+    /// Prints the last `count` selected records of all `spans` together.
     pub(crate) fn print_last(
         &mut self,
-        spans: &mut [Span],
+        spans: &[Span],
         count: usize,
         order: Order,
         printer: &mut RecordPrinter<'_>,
@@ -139,10 +152,6 @@ impl Reader<'_> {
         let mut held = Held::new(order, count);
         let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
         while backward.read(self, |reader, fetched| reader.hold(fetched, &mut held, printer))? {
-            if backward.end_at_open_transactions(self, spans) {
-                (held, backward) = (Held::new(order, count), Backward::new(spans, backward.reach));
-                continue;
-            }
             let oldest_ms = held.oldest().filter(|_| held.is_full()).map(|rank| rank.time_ms);
             backward.step(|place, window| {
                 let is_too_old =

@@ -27,12 +27,16 @@ pub(super) fn start(
     assignments: Vec<Assignment>,
     bytes_max: usize,
     is_committed_only: bool,
+    skips_corrupt: bool,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
     let open = move |assignment| PartitionReader::open(&directory, assignment, READ_BYTES.min(bytes_max));
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
+    if skips_corrupt {
+        readers.iter_mut().for_each(PartitionReader::skip_corrupt);
+    }
     let (tell, pulled) = mpsc::channel(WAITING_MAX);
     let count = readers.len();
     task::spawn(run(readers, is_committed_only, follows.then(|| Watch::new(clock)), tell));

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::directory::{Directory, is_log_path};
 use klamm_cli_base::exit::usage;
+use klamm_cli_base::output::Output;
 use klamm_storage::METADATA_TOPIC;
+use klamm_storage::log_files::parse_file_name;
 use klamm_types::TopicName;
 
 use super::source::is_among;
 use super::{Args, read_options};
 
 /// Opens the files that are read as they are now, if there are any, and rewrites `args` to name their topics.
-pub(super) fn open(args: &mut Args) -> anyhow::Result<Option<Directory>> {
+pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Option<Directory>> {
     args.exit |= args.skip_damaged;
     let dir = match args.connection.target() {
         Ok(Target::Dir(dir)) => Some(dir),
@@ -23,7 +25,16 @@ pub(super) fn open(args: &mut Args) -> anyhow::Result<Option<Directory>> {
         Some(dir) if dir.is_file() || is_log_path(dir) => (vec![dir.clone()], only_topic(&args.topics)?),
         _ => (paths(args, dir.as_deref())?, None),
     };
-    let Some(first) = paths.first() else { return open_topics(args, dir.as_deref()) };
+    let Some(first) = paths.first() else {
+        if dir.is_none() && may_name_paths(args) {
+            for name in args.topics.iter().filter(|name| is_log_path(Path::new(name))) {
+                output.warn(format_args!(
+                    "reading the topic {name}; to read the local log of that name, write ./{name}"
+                ));
+            }
+        }
+        return open_topics(args, dir.as_deref());
+    };
     if args.group.is_some() || args.connection.bootstrap.is_some() {
         let first = first.display();
         return Err(usage(format!(
@@ -79,14 +90,20 @@ fn paths(args: &Args, dir: Option<&Path>) -> anyhow::Result<Vec<PathBuf>> {
     found.into_iter().zip(&args.topics).map(path).collect()
 }
 
-/// A valid topic name stays a topic with `-b` or `-g`, and if the directory `dir` has that topic.
+fn may_name_paths(args: &Args) -> bool {
+    args.connection.bootstrap.is_none() && args.group.is_none()
+}
+
+/// A valid topic name stays a topic if the target may have it: in a cluster, unless it is `-` or the name that Kafka
+/// gives a segment, and in the directory `dir` if that has the topic.
 fn path(name: &str, args: &Args, dir: Option<&Path>) -> Option<PathBuf> {
     let inside = dir.map(|dir| dir.join(name));
     let candidates = || inside.clone().into_iter().chain([PathBuf::from(name)]);
     if TopicName::new(name).is_err() {
         return candidates().find(|path| !name.is_empty() && path.exists());
     }
-    if args.connection.bootstrap.is_some() || args.group.is_some() {
+    let may_be_in_cluster = dir.is_none() && name != "-" && parse_file_name(name).is_none();
+    if may_be_in_cluster || !may_name_paths(args) {
         return None;
     }
     let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(path))?;

@@ -165,7 +165,7 @@ pub struct Args {
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let files = files::open(&mut args)?;
+    let files = files::open(&mut args, output)?;
     let args = &args;
     let mut config = args.connection.client_config(output)?;
     config.consumer.skips_corrupt = args.skip_damaged;

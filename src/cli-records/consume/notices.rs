@@ -174,7 +174,9 @@ impl Notices {
             "run 'klamm verify' on the log directory to find the file and see what a repair would lose";
         match (next, &self.group) {
             (None, _) => verify.to_owned(),
-            (Some(next), None) => format!("'-p {partition} -o {next}' skips the batch; {verify}"),
+            (Some(next), None) => {
+                format!("in 'klamm consume', '-p {partition} -o {next}' skips the batch; {verify}")
+            }
             (Some(next), Some(group)) => format!(
                 "'klamm groups reset {group} {topic}:{partition} --to {next} --execute' makes the group skip the \
                  batch; {verify}"

@@ -16,15 +16,22 @@ use klamm_client::{
     Topics,
 };
 use klamm_protocol::ErrorCode;
-use klamm_record::BatchHeader;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::directory;
 use super::range::Range;
 
 pub(crate) enum Source {
-    Cluster { cluster: Cluster, options: ConsumerOptions },
-    Directory { directory: Arc<Directory>, is_committed_only: bool, clock: Arc<dyn Clock> },
+    Cluster {
+        cluster: Cluster,
+        options: ConsumerOptions,
+    },
+    Directory {
+        directory: Arc<Directory>,
+        is_committed_only: bool,
+        skips_corrupt: bool,
+        clock: Arc<dyn Clock>,
+    },
 }
 
 /// A partition's available offsets (`earliest..latest`) and the requested part of them.
@@ -84,7 +91,22 @@ impl Source {
 
     pub(crate) fn directory(directory: Directory, isolation: IsolationLevel, clock: Arc<dyn Clock>) -> Self {
         let is_committed_only = isolation == IsolationLevel::ReadCommitted;
-        Self::Directory { directory: Arc::new(directory), is_committed_only, clock }
+        Self::Directory { directory: Arc::new(directory), is_committed_only, skips_corrupt: false, clock }
+    }
+
+    /// Makes consumers report a corrupt batch and continue after it.
+    pub(crate) fn skip_corrupt(&mut self) {
+        match self {
+            Self::Cluster { options, .. } => options.skips_corrupt = true,
+            Self::Directory { skips_corrupt, .. } => *skips_corrupt = true,
+        }
+    }
+
+    fn is_committed_only(&self) -> bool {
+        match self {
+            Self::Cluster { options, .. } => options.isolation == IsolationLevel::ReadCommitted,
+            Self::Directory { is_committed_only, .. } => *is_committed_only,
+        }
     }
 
     /// The partitions of `topics` in the inclusive `ranges`, or all if there are no ranges.
@@ -167,11 +189,12 @@ impl Source {
                 topic_ids.insert(topic.clone(), cluster.topic(topic.as_str(), false).await?.id);
             }
         }
-        let earliest = self.offsets(&partitions, EARLIEST).await?;
-        let latest = self.offsets(&partitions, LATEST).await?;
+        let is_committed_only = self.is_committed_only();
+        let earliest = self.offsets(&partitions, EARLIEST, is_committed_only).await?;
+        let latest = self.offsets(&partitions, LATEST, is_committed_only).await?;
         let mut times = BTreeMap::new();
         if let Some(time) = range.time() {
-            times.insert(time, self.offsets(&partitions, time).await?);
+            times.insert(time, self.offsets(&partitions, time, is_committed_only).await?);
         }
         let span = |partition: TopicPartition| {
             let of = |offsets: &BTreeMap<TopicPartition, Option<i64>>| {
@@ -213,42 +236,55 @@ impl Source {
                     assignments,
                 ))
             }
-            Self::Directory { directory, is_committed_only, clock } => {
+            Self::Directory { directory, is_committed_only, skips_corrupt, clock } => {
                 let bytes_max = usize::try_from(bytes_max)?;
                 directory::start(
                     Arc::clone(directory),
                     assignments,
                     bytes_max,
                     *is_committed_only,
+                    *skips_corrupt,
                     Arc::clone(clock),
                 )
             }
         }
     }
 
-    /// If a read of `partition` up to `end` has stopped at `position` because a transaction is open, the offset at
-    /// which it can resume. A broker's end offset is the last stable offset, so this happens only in a directory.
-    pub(crate) fn open_transaction(
+    /// Like [`Self::spans`], for reading that does not begin at the start: in a directory too, each span ends at the
+    /// last stable offset.
+    pub(crate) async fn stable_spans(
         &self,
-        partition: &TopicPartition,
-        position: i64,
-        end: i64,
-    ) -> Option<i64> {
-        let Self::Directory { directory, is_committed_only: true, .. } = self else { return None };
-        let log = directory.log(partition).ok()??;
-        let bytes = log.cursor(Offset(position)).read_intact(1, Offset(end), drop).ok()??;
-        BatchHeader::parse(&bytes).ok()?.is_transactional().then_some(position)
+        partitions: Vec<TopicPartition>,
+        range: &Range,
+    ) -> anyhow::Result<Vec<Span>> {
+        let mut spans = self.spans(partitions, range).await?;
+        let Self::Directory { directory, is_committed_only: true, .. } = self else { return Ok(spans) };
+        for span in &mut spans {
+            let stable = directory.last_stable_offset(&span.partition, Offset(span.latest));
+            span.latest = stable.with_context(|| span.partition.to_string())?.0;
+            span.start = span.start.min(span.latest);
+        }
+        Ok(spans)
+    }
+
+    /// The end offsets that include the records of open transactions.
+    pub(crate) async fn high_watermarks(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
+        self.offsets(partitions, LATEST, false).await
     }
 
     async fn offsets(
         &self,
         partitions: &[TopicPartition],
         timestamp: i64,
+        is_committed_only: bool,
     ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
         let mut found = BTreeMap::new();
         match self {
-            Self::Cluster { cluster, options } => {
-                let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
+            Self::Cluster { cluster, .. } => {
+                let isolation = i8::from(is_committed_only);
                 for (partition, outcome) in offsets_at(cluster, partitions, timestamp, isolation).await {
                     let found_here =
                         outcome.map_err(|error| anyhow!(partition_error_message(&partition, &error)))?;

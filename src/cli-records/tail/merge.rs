@@ -37,9 +37,9 @@ struct Partition {
     is_paused: bool,
 }
 
-/// Prints each span from its `start` to its `latest`. Afterward, `latest` is the offset to follow it from.
+/// Prints each span from its `start` to its `latest`.
 pub(crate) fn print_all(
-    spans: &mut [Span],
+    spans: &[Span],
     reader: &mut Reader<'_>,
     printer: &mut RecordPrinter<'_>,
 ) -> anyhow::Result<()> {
@@ -58,13 +58,6 @@ pub(crate) fn print_all(
         }
         let Next::ConsumerEvent(pulled) = reader.next(&mut consumer, Duration::MAX)? else { break };
         merge.handle(&pulled, reader, printer)?;
-    }
-    for span in spans {
-        // A directory's consumer ends before an open transaction.
-        if let Some(Partition { assignment, .. }) = merge.partitions.get(&place_of(&span.partition)) {
-            let open = reader.source.open_transaction(&span.partition, assignment.start, span.latest);
-            span.latest = open.unwrap_or(span.latest);
-        }
     }
     reader.print_held(&mut merge.held, printer, |_| true)
 }

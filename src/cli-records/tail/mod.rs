@@ -194,8 +194,8 @@ fn tail(
     printer: &mut RecordPrinter<'_>,
 ) -> anyhow::Result<()> {
     let found = wanted.existing(reader, args.exit)?;
-    let mut spans =
-        reader.runtime.block_on(reader.source.spans(found, &Range::beginning_at(history.start)))?;
+    let spans =
+        reader.runtime.block_on(reader.source.stable_spans(found, &Range::beginning_at(history.start)))?;
     if is_for_people {
         printer.layout = Some(View::new(&spans, wanted.has_several_topics(), args.color).into_layout());
     }
@@ -203,8 +203,8 @@ fn tail(
         printer.select_since(since_ms);
     }
     match history.last {
-        Some(count) => reader.print_last(&mut spans, count, Order::Merged, printer)?,
-        None => merge::print_all(&mut spans, reader, printer)?,
+        Some(count) => reader.print_last(&spans, count, Order::Merged, printer)?,
+        None => merge::print_all(&spans, reader, printer)?,
     }
     if args.exit || printer.is_done() {
         return Ok(());

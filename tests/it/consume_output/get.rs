@@ -1,6 +1,7 @@
 //! `get` prints the newest value of a key, and exits with 4 if there is none.
 
 use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
 use std::process::Stdio;
 
 use super::{Broker, Target, on_both};
@@ -70,17 +71,50 @@ fn values_of_open_and_aborted_transactions_do_not_count() {
 }
 
 #[test]
-fn a_value_that_a_corrupt_batch_may_have_replaced_is_not_printed() {
-    let dir = tempfile::tempdir().unwrap();
-    let target = Target::dir(dir.path());
-    for line in ["a:stale", "a:newest", "b:other"] {
-        target.produce(&["t", "-K", ":"], line);
+fn an_open_transaction_hides_all_later_records_however_far_back_it_begins() {
+    let broker = Broker::new();
+    let targets = [broker.target.clone(), Target::dir(broker.dir.path())];
+    targets[0].produce(&["t", "-K", ":"], "a:old");
+    let watcher = targets[0].start(&["tail", "t", "-n", "+2", "--uncommitted"]);
+    let mut command = targets[0].command(&["produce", "t", "-K", ":", "--transactional-id", "x"]);
+    let mut open = command.stdin(Stdio::piped()).spawn().unwrap();
+    open.stdin.as_mut().unwrap().write_all(b"b:open\n").unwrap();
+    assert_eq!(watcher.line(), "open");
+    targets[0].produce(&["t", "-K", ":"], "a:new");
+    targets[0].produce(&["t", "-K", ":"], "c:later\n".repeat(100));
+    for target in &targets {
+        let said = target.run(&["get", "t", "a"]);
+        assert!(said.err.contains("from offset 1 on") && said.err.contains("--uncommitted"), "{said:?}");
+        assert_eq!(said.well(), "old\n");
+        assert!(target.run(&["get", "t", "c"]).failed(4).contains("open transaction"));
+        assert!(target.run(&["get", "t", "c", "--all"]).failed(4).contains("open transaction"));
+        let said = target.run(&["get", "t", "a", "--uncommitted"]);
+        assert_eq!((said.out.as_str(), said.err.as_str()), ("new\n", ""));
+        assert_eq!(target.run(&["consume", "t", "--tail", "2", "-e"]).well(), "old\n");
     }
-    let path = dir.path().join("t-0/00000000000000000000.log");
-    let mut bytes = std::fs::read(&path).unwrap();
-    let at = bytes.windows(6).position(|window| window == b"newest").unwrap();
-    bytes[at] ^= 1;
-    std::fs::write(path, bytes).unwrap();
-    let said = target.run(&["get", "t", "a"]);
-    assert_eq!((said.code, said.out.as_str()), (Some(1), ""), "{said:?}");
+    let tails = targets.each_ref().map(|target| target.start(&["tail", "t", "-n", "2"]));
+    tails.iter().for_each(|tail| assert_eq!(tail.line(), "old"));
+    drop(open.stdin.take());
+    assert!(open.wait().unwrap().success());
+    tails.iter().for_each(|tail| assert_eq!([tail.line(), tail.line()], ["open", "new"]));
+}
+
+#[test]
+fn a_corrupt_batch_hides_only_the_values_before_it() {
+    let broker = Broker::new();
+    for line in ["a:stale", "b:stale", "a:corrupt", "b:newest"] {
+        broker.target.produce(&["t", "-K", ":"], line);
+    }
+    let path = broker.dir.path().join("t-0/00000000000000000000.log");
+    let at = std::fs::read(&path).unwrap().windows(7).position(|window| window == b"corrupt").unwrap();
+    std::fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(b"x", at as u64).unwrap();
+    for target in [broker.target.clone(), Target::dir(broker.dir.path())] {
+        let said = target.run(&["get", "t", "a"]);
+        assert_eq!((said.code, said.out.as_str()), (Some(1), ""), "{said:?}");
+        let said = target.run(&["get", "t", "b"]);
+        assert!(said.err.contains("older records are damaged"), "{said:?}");
+        assert_eq!(said.well(), "newest\n");
+        let said = target.run(&["tail", "t", "-e"]).failed(1);
+        assert!(said.contains("'klamm consume -p 0 -o 3'") || said.contains("in 'klamm consume'"), "{said}");
+    }
 }

@@ -195,8 +195,8 @@ pub fn rescue(dir: &Path) -> (String, bool) {
     let mut said = on(dir, CONSUME.line, "");
     let is_whole = said.code == Some(0) && said.err.is_empty();
     let mut records = said.out;
-    while let Some((_, advice)) = said.err.split_once("To continue after it: ") {
-        said = on(dir, &format!("{} {}", CONSUME.line, advice.lines().next().unwrap()), "");
+    while let Some((_, advice)) = said.err.split_once(", and 'klamm consume ") {
+        said = on(dir, &format!("{} {}", CONSUME.line, advice.split('\'').next().unwrap()), "");
         records += &said.out;
     }
     (records, is_whole)

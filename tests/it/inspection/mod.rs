@@ -1,6 +1,7 @@
 //! What `dump-segment`, `verify` and `consume` make of damaged, renamed and missing files; the CSV of committed offsets;
 //! named clusters, and completion.
 
+mod chosen_files;
 mod completion;
 mod internal_topics;
 mod missing;

@@ -125,8 +125,8 @@ fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
         &["d/t-0"],
         &["d/t-0/", "-e"],
         &[&name],
-        &["old.bak"],
-        &["copy"],
+        &["./old.bak"],
+        &["copy/"],
         &["t-0", "-d", "d"],
         &["t", "-d", "d/t-0"],
         &["-d", "d/t-0"],
@@ -139,7 +139,7 @@ fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
     let piped = run(desk.command(&["consume", "-"]).stdin(fs::File::open(desk.path("old.bak")).unwrap()));
     assert_eq!(piped.well(), expected);
     assert_eq!(desk.klamm(&["consume", &name, "-o", "-1", "-f", "%t %p %o"]).well(), "t 0 79");
-    assert_eq!(desk.klamm(&["consume", "old.bak", "--tail", "1"]).well(), "079\n");
+    assert_eq!(desk.klamm(&["consume", "./old.bak", "--tail", "1"]).well(), "079\n");
     assert!(desk.klamm(&["consume", "./d"]).failed(2).contains("-d ./d"));
     assert!(desk.klamm(&["consume", "u", "-d", "d/t-0"]).failed(1).contains("belongs to topic t"));
     desk.save("cut", &bytes[..bytes.len() - 1]);
