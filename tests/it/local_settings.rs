@@ -134,6 +134,33 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
 }
 
 #[test]
+fn a_reference_without_its_provider_does_not_become_a_password() {
+    let (login, class) =
+        (format!("{PLAIN} user_ida=\"${{env:PW}}\";"), format!("{PROVIDERS}.EnvVarConfigProvider"));
+    for providers in [
+        &[][..],
+        &[("KAFKA_CONFIG_PROVIDERS", "env")],
+        &[("KAFKA_CONFIG_PROVIDERS", "evn"), ("KAFKA_CONFIG_PROVIDERS_EVN_CLASS", &class)],
+    ] {
+        let broker = Container::start(&[], &[providers, &[(LOGIN, &login)]].concat());
+        assert!(
+            broker.address.is_empty() && broker.log().contains("config.providers.env.class"),
+            "{}",
+            broker.log()
+        );
+    }
+    let login = format!("{PLAIN} user_ida=sesame;");
+    let broker = Container::start(&[], &[(LOGIN, &login), ("KAFKA_SSL_KEY_PASSWORD", "${env:PW}")]);
+    assert!(
+        broker.admits("sesame") && broker.log().contains("ssl.key.password: no provider"),
+        "{}",
+        broker.log()
+    );
+    let said = broker.as_ida("${env:PW}", &["topics", "list"]).failed(1);
+    assert!(said.contains("sasl.password: no provider resolves"), "{said}");
+}
+
+#[test]
 fn keys_of_unused_mechanisms_can_be_set_at_run_time_but_none_that_would_be_ignored() {
     let broker = Container::start(&[], &[(LOGIN, &format!("{PLAIN} user_ida=sesame;"))]);
     let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);

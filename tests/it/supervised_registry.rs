@@ -331,6 +331,29 @@ async fn sasl_and_acls_of_the_configuration_apply_beside_an_internal_plaintext_l
 }
 
 #[tokio::test]
+async fn credentials_are_checked_although_anonymous_clients_are_admitted() {
+    let common = [
+        "listeners=OPEN://127.0.0.1:0,GUARDED://localhost:0",
+        "listener.security.protocol.map=OPEN:PLAINTEXT,GUARDED:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "sasl.mechanism.inter.broker.protocol=PLAIN",
+        "sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=admin password=a \
+        user_admin=a;",
+    ];
+    for (more, anonymous) in [
+        (&["inter.broker.listener.name=GUARDED", "super.users=User:admin", AUTHORIZER][..], [403, 403]),
+        (&[], [200, 200]),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let broker = Broker::spawn(klamm(), dir.path(), &settings(&[&common[..], more].concat())).ready();
+        let client = broker.client();
+        assert_eq!(client.as_user("admin:a").statuses().await, [200, 200], "{more:?}");
+        assert_eq!(client.as_user("admin:wrong").statuses().await, [401, 401], "{more:?}");
+        assert_eq!(client.statuses().await, anonymous, "{more:?}");
+    }
+}
+
+#[tokio::test]
 async fn anonymous_clients_have_only_their_own_acls() {
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &settings(&[AUTHORIZER]));

@@ -9,6 +9,7 @@ mod secrets;
 mod sessions;
 mod tokens;
 mod users;
+mod warnings;
 
 use std::io::ErrorKind;
 use std::time::Duration;

@@ -91,6 +91,24 @@ async fn a_peer_may_be_an_authority_but_keeps_the_limits_of_its_extensions() {
 }
 
 #[tokio::test]
+async fn any_extended_key_usage_allows_both_roles_unless_an_issuer_forbids_them() {
+    let usage = |purpose| move |it: &mut CertificateParams| it.extended_key_usages = vec![purpose];
+    let root = make("root", None, |_| ());
+    let any = make("shop.example", Some(&root), usage(ExtendedKeyUsagePurpose::Any));
+    assert_eq!(refusals(&[&any], &root).await, ["", ""]);
+    let issuer = make("issuer", Some(&root), usage(ExtendedKeyUsagePurpose::CodeSigning));
+    let any = make("shop.example", Some(&issuer), usage(ExtendedKeyUsagePurpose::Any));
+    assert_refused(&[&any, &issuer], &root, "-extfile").await;
+}
+
+#[tokio::test]
+async fn a_wrong_host_is_reported_with_the_common_name() {
+    let root = make("root", None, |_| ());
+    let [by_client, _] = refusals(&[&make("localhost", Some(&root), no_authority)], &root).await;
+    assert!(by_client.contains("its common name \"localhost\""), "{by_client}");
+}
+
+#[tokio::test]
 async fn a_certificate_that_is_no_authority_signs_for_nobody_even_if_it_is_trusted() {
     let root = make("root", None, |_| ());
     let anna = make("anna", Some(&root), no_authority);

@@ -1,0 +1,100 @@
+//! What a broker and the commands say when security is weaker than the flags and settings suggest.
+
+use std::fs;
+use std::path::Path;
+
+use crate::serving::{Said, klamm, run};
+use crate::tls::own::Server;
+
+const LISTEN: &str = "--listen 127.0.0.1:0";
+
+fn start(dir: &Path, flags: &str) -> Server {
+    Server::start_by(dir, &flags.split_whitespace().collect::<Vec<_>>())
+}
+
+fn log_of(flags: &str) -> String {
+    start(tempfile::tempdir().unwrap().path(), flags).stop()
+}
+
+/// Runs a command in `dir` with its client file.
+fn command(dir: &Path, words: &str) -> Said {
+    run(klamm().current_dir(dir).args(words.split(' ')).args(["-F", "client.properties"]))
+}
+
+#[test]
+fn security_settings_without_effect_are_reported() {
+    let reauthentication = "listener.name.sasl_plaintext.scram-sha256.connections.max.reauth.ms=9";
+    for (flags, words) in [
+        (
+            "--tls --user anna --set ssl.client.auth=required",
+            "set listener.name.sasl_ssl.ssl.client.auth=required",
+        ),
+        ("--user anna --set authorizer.class.name=", "turns off the ACLs"),
+        ("--set super.users=User:anna", "super.users=User:anna has no effect"),
+        ("--set allow.everyone.if.no.acl.found=false", "found=false has no effect"),
+        (&format!("--user anna --set {reauthentication}"), "reauth.ms=9 has no effect"),
+    ] {
+        let log = log_of(&format!("{LISTEN} {flags}"));
+        assert!(log.contains(words), "{flags}: {log}");
+    }
+    let log = log_of(&format!(
+        "{LISTEN} --tls --user anna --set listener.name.sasl_ssl.scram-sha-256.connections.max.reauth.ms=9 \
+        --set ssl.client.auth=required --set listener.name.sasl_ssl.ssl.client.auth=required"
+    ));
+    assert!(!log.contains("no effect") && !log.contains("does not apply"), "{log}");
+}
+
+#[test]
+fn listeners_that_the_flags_do_not_secure_are_named_and_the_password_is_saved() {
+    let folder = tempfile::tempdir().unwrap();
+    let listeners = "listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://localhost:0";
+    let server = start(folder.path(), &format!("--tls --user anna --set {listeners}"));
+    command(folder.path(), "topics create t").well();
+    let log = server.stop();
+    for words in [
+        "--tls encrypts nothing",
+        "listener SASL_PLAINTEXT (127.0.0.1:0) has no TLS despite --tls",
+        "listener PLAINTEXT (localhost:0) has neither TLS nor authentication despite",
+    ] {
+        assert!(log.contains(words), "{words}: {log}");
+    }
+    assert!(!log.contains("ssl.keystore"), "{log}");
+}
+
+#[test]
+fn the_name_of_the_nodes_gets_a_warning_and_a_wrong_password_names_their_secret() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let server = start(dir, &format!("{LISTEN} --tls --user anna"));
+    for (user, is_super_user) in [("klamm-node", true), ("CN=klamm-node", true), ("bert", false)] {
+        let said = command(dir, &format!("users add {user} --generate --client-files others"));
+        assert_eq!((said.code, said.err.contains("super user")), (Some(0), is_super_user), "{said:?}");
+    }
+    let login = ["-Xsasl.username=klamm-node", "-Xsasl.password=other"];
+    let said = run(klamm().args(["topics", "list", "-F"]).arg(dir.join("librdkafka.properties")).args(login));
+    assert!(said.failed(1).contains("cluster.secret"));
+    assert!(server.stop().contains("the same cluster.secret"));
+}
+
+#[test]
+fn client_files_that_lack_a_required_certificate_get_a_warning() {
+    let folder = tempfile::tempdir().unwrap();
+    let flags = format!("{LISTEN} --tls --user anna --set listener.name.sasl_ssl.ssl.client.auth=required");
+    let _server = start(folder.path(), &flags);
+    // The log directory has `client.pem`.
+    for (user, place, warns) in [("bert", "elsewhere", true), ("carl", ".", false)] {
+        let said = command(folder.path(), &format!("users add {user} --generate --client-files {place}"));
+        assert_eq!((said.code, said.err.contains("needs a certificate")), (Some(0), warns), "{said:?}");
+    }
+}
+
+#[test]
+fn a_jaas_file_that_is_not_read_is_named_when_passwords_are_missing() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("jaas.conf"), "").unwrap();
+    let mut serve = klamm();
+    serve.current_dir(folder.path()).env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf");
+    serve.args(["serve", "-d", "data", "--set", "listeners=SASL_PLAINTEXT://127.0.0.1:0"]);
+    let said = run(serve.args(["--set", "sasl.enabled.mechanisms=PLAIN"]));
+    assert!(said.code != Some(0) && said.err.contains("KAFKA_OPTS is not read"), "{said:?}");
+}
