@@ -80,12 +80,13 @@ fn the_name_of_the_nodes_gets_a_warning_and_a_wrong_password_names_their_secret(
 fn client_files_that_lack_a_required_certificate_get_a_warning() {
     let folder = tempfile::tempdir().unwrap();
     let flags = format!("{LISTEN} --tls --user anna --set listener.name.sasl_ssl.ssl.client.auth=required");
-    let _server = start(folder.path(), &flags);
+    let server = start(folder.path(), &flags);
     // The log directory has `client.pem`.
     for (user, place, warns) in [("bert", "elsewhere", true), ("carl", ".", false)] {
         let said = command(folder.path(), &format!("users add {user} --generate --client-files {place}"));
         assert_eq!((said.code, said.err.contains("needs a certificate")), (Some(0), warns), "{said:?}");
     }
+    server.stop();
 }
 
 #[test]
