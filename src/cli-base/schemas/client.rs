@@ -168,6 +168,11 @@ pub fn percent_encode(name: &str) -> String {
 }
 
 impl Registry {
+    /// Whether the URL selects the default context.
+    pub(super) fn is_default_context(&self) -> bool {
+        self.url.to_string().trim_end_matches('/').ends_with("/contexts/.")
+    }
+
     /// Returns the response body. An error response becomes a [`RegistryError`].
     pub async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
         let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];

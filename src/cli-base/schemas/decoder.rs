@@ -1,5 +1,6 @@
 //! Decodes records that name a registered schema to JSON. Each schema is fetched once per topic.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
@@ -13,6 +14,7 @@ use tokio::runtime::Handle;
 
 use super::client::Registry;
 use super::fetch::is_unknown_id;
+use crate::output::warn_directly;
 
 /// The nesting up to which keys are compared.
 const KEY_DEPTH_MAX: usize = 128;
@@ -42,7 +44,17 @@ pub struct Decoder {
     options: DecodingArgs,
     has_conditions: bool,
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
-    known: HashMap<String, HashMap<(Side, SchemaId), Option<Rc<Parsed>>>>,
+    known: HashMap<String, HashMap<(Side, SchemaId), Option<Rc<Known>>>>,
+}
+
+/// A schema, as one topic's keys or values use it.
+struct Known {
+    parsed: Parsed,
+    /// The id and the subject, for messages.
+    name: String,
+    /// Whether the registry says that an earlier version of klamm may have stored it.
+    is_legacy: bool,
+    has_warned: Cell<bool>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -152,28 +164,62 @@ impl Decoder {
     /// `indexes` are the Protobuf message indexes of a header.
     fn payload(
         &self,
-        schema: &Parsed,
+        schema: &Known,
         indexes: Option<&[u8]>,
         data: &[u8],
         side: Side,
     ) -> anyhow::Result<Part> {
-        let json = match schema {
-            Parsed::Avro(document) => return Ok(self.avro(document, data, side)?),
+        let json = match &schema.parsed {
+            Parsed::Avro(document) => {
+                let read =
+                    |is_legacy| self.avro(document, data, side, is_legacy).map_err(anyhow::Error::from);
+                let has_two_readings = document.root.shape == avro::Shape::Bytes;
+                return if has_two_readings { self.either(schema, read) } else { read(false) };
+            }
             Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
                 .map_err(|why| anyhow!("the data is not JSON: {why}"))?
                 .to_string(),
-            Parsed::Protobuf(document) => return self.protobuf(document, indexes, data, side),
+            Parsed::Protobuf(document) => return self.protobuf((schema, document), indexes, data, side),
         };
         Ok(Part { json: json.into_bytes(), compared: None })
     }
 
-    fn avro(&self, document: &avro::Document, data: &[u8], side: Side) -> Result<Part, Unreadable> {
-        let decode = |form| {
-            let framed =
-                |has_bytes_length| avro::decode::decode(document, data, &Options { form, has_bytes_length });
-            // A topic may also have records of other producers.
-            if self.options.legacy_encoding { framed(true).or_else(|_| framed(false)) } else { framed(false) }
+    /// Reads a record that older releases would have written differently. `read` takes whether to read it as theirs.
+    fn either(&self, schema: &Known, read: impl Fn(bool) -> anyhow::Result<Part>) -> anyhow::Result<Part> {
+        let is_asked = self.options.legacy_encoding;
+        let part = match read(is_asked) {
+            Ok(part) => part,
+            // A topic may have records of both kinds.
+            Err(error) if is_asked || schema.is_legacy => return read(!is_asked).map_err(|_| error),
+            Err(error) => return Err(error),
         };
+        if schema.is_legacy
+            && !schema.has_warned.get()
+            && read(!is_asked).is_ok_and(|it| it.json != part.json)
+        {
+            schema.has_warned.set(true);
+            let remedy = if is_asked {
+                "omit --legacy-encoding for the offsets that were written in the current encoding"
+            } else {
+                "add --legacy-encoding for the offsets that were written in the older encoding"
+            };
+            warn_directly(format_args!(
+                "records may be misread: {} may be from an older klamm release, and some of its records have another \
+                 value in that release's encoding; {remedy}",
+                schema.name
+            ));
+        }
+        Ok(part)
+    }
+
+    fn avro(
+        &self,
+        document: &avro::Document,
+        data: &[u8],
+        side: Side,
+        has_bytes_length: bool,
+    ) -> Result<Part, Unreadable> {
+        let decode = |form| avro::decode::decode(document, data, &Options { form, has_bytes_length });
         let shown = decode(if self.options.union_branches { Form::Branches } else { Form::Plain })?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
@@ -182,7 +228,7 @@ impl Decoder {
 
     fn protobuf(
         &self,
-        document: &protobuf::Document,
+        (schema, document): (&Known, &protobuf::Document),
         indexes: Option<&[u8]>,
         data: &[u8],
         side: Side,
@@ -191,14 +237,26 @@ impl Decoder {
             Some(indexes) => (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data),
             None => document.split_message(data).context("the data has no valid Protobuf message indexes")?,
         };
-        let legacy = || document.message_counting_map_entries(&indexes);
-        let message =
-            self.options.legacy_encoding.then(legacy).flatten().or_else(|| document.message(&indexes));
-        let message = message.with_context(|| {
-            let remedy =
-                if legacy().is_some() { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
-            format!("the Protobuf schema has no message {indexes:?}{remedy}")
-        })?;
+        let (current, legacy) = (document.message(&indexes), document.message_counting_map_entries(&indexes));
+        let read = |is_legacy: bool| {
+            let message = if is_legacy { legacy } else { current };
+            let message = message.with_context(|| {
+                let is_other = legacy.is_some() && !schema.is_legacy;
+                let remedy =
+                    if is_other { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
+                format!("the Protobuf schema has no message {indexes:?}{remedy}")
+            });
+            message.and_then(|message| self.message(message, data, side))
+        };
+        if current == legacy { read(false) } else { self.either(schema, read) }
+    }
+
+    fn message(
+        &self,
+        message: protobuf::record::Message<'_>,
+        data: &[u8],
+        side: Side,
+    ) -> anyhow::Result<Part> {
         let decode = |form| protobuf::record::decode(message, data, form);
         let shown = decode(protobuf::record::Form::Plain)?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
@@ -213,14 +271,19 @@ impl Decoder {
         topic: &str,
         (side, id): (Side, SchemaId),
         may_be_unknown: bool,
-    ) -> anyhow::Result<Option<Rc<Parsed>>> {
+    ) -> anyhow::Result<Option<Rc<Known>>> {
         let known = self.known.get(topic).and_then(|known| known.get(&(side, id)));
         if let Some(known) = known.filter(|known| known.is_some() || may_be_unknown) {
             return Ok(known.clone());
         }
         let subject = format!("{topic}-{}", if side == Side::Key { "key" } else { "value" });
-        let schema = match self.runtime.block_on(self.registry.by_id(id, &subject)) {
-            Ok(response) => Some(Rc::new(self.runtime.block_on(self.registry.parsed(&response))?)),
+        let schema = match self.runtime.block_on(self.registry.of_record(id, &subject)) {
+            Ok(response) => Some(Rc::new(Known {
+                parsed: self.runtime.block_on(self.registry.parsed(&response))?,
+                name: format!("schema {id} of {subject}"),
+                is_legacy: response["legacy"] == true,
+                has_warned: Cell::new(false),
+            })),
             Err(error) if may_be_unknown && is_unknown_id(&error) => None,
             Err(error) => return Err(error),
         };

@@ -69,7 +69,7 @@ impl Encoder {
 
     /// Encodes the JSON value `text`.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
-        let parse = || Json::parse(text, VALUE_DEPTH_MAX).map_err(|why| format!("not JSON: {why}"));
+        let parse = || Json::parse_unique(text, VALUE_DEPTH_MAX).map_err(|why| format!("not JSON: {why}"));
         let data = match &self.schema {
             Parsed::Avro(document) => avro::encode::encode(document, &parse()?, self.union_branches)
                 .map_err(|error| error.to_string())?,

@@ -9,6 +9,7 @@ use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES};
 use serde_json::Value;
 
 use super::client::{Registry, RegistryError, percent_encode};
+use crate::output::warn_directly;
 
 /// The registry's error code for an unknown schema id.
 const NO_SCHEMA: u64 = 40403;
@@ -18,6 +19,34 @@ pub(super) fn is_unknown_id(error: &anyhow::Error) -> bool {
 }
 
 impl Registry {
+    /// The schema that a record means by `id`, where `subject` is that of its topic. Warns if the default context and
+    /// another one have different schemas that it could mean.
+    pub(super) async fn of_record(&self, id: SchemaId, subject: &str) -> anyhow::Result<Value> {
+        if self.is_default_context() {
+            return self.by_id(id, "").await;
+        }
+        let found = self.by_id(id, subject).await?;
+        let other = Subject::new(found["subject"].as_str().unwrap_or_default());
+        let context = other.context().trim_matches(':');
+        if context.is_empty() {
+            return Ok(found);
+        }
+        // If the URL selects a context, this is the same schema again.
+        let default = match self.by_id(id, "").await {
+            Ok(default) if default["schema"] != found["schema"] => default,
+            _ => return Ok(found),
+        };
+        let versions = format!("/subjects/{}/versions", percent_encode(subject));
+        let is_default = self.request("GET", &versions, None).await.is_ok();
+        let used = if is_default { "the default context" } else { other.full() };
+        warn_directly(format_args!(
+            "the default context and {} have different schemas with the id {id}; using that of {used}. To choose, add \
+             '/contexts/.' (the default context) or '/contexts/{context}' to the registry's URL",
+            other.full()
+        ));
+        Ok(if is_default { default } else { found })
+    }
+
     /// The registry's response for `id`, preferably from a context in which `subject` has that id.
     pub(super) async fn by_id(&self, id: SchemaId, subject: &str) -> anyhow::Result<Value> {
         let kind = if matches!(id, SchemaId::Id(_)) { "ids" } else { "guids" };

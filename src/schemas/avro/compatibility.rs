@@ -1,12 +1,13 @@
 //! Whether an Avro reader schema can read data of a writer schema, by Avro's schema resolution rules.
 
 use std::collections::{HashMap, HashSet};
+use std::rc::Rc;
 
 use super::{Body, Document, Field, Named, Schema, Shape, TYPE_DEPTH_MAX};
 use crate::budget::Budget;
 use crate::difference::{Difference, Sides};
 
-/// The maximum number of type pairs to compare: enough for two unions of 3,000 records each.
+/// The maximum number of type pairs to compare.
 const STEPS_MAX: usize = 5_000_000;
 /// The maximum number of differences to report.
 const DIFFERENCES_MAX: usize = 1_000;
@@ -22,6 +23,7 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
         met: HashSet::new(),
         judged: None,
         verdicts: HashMap::new(),
+        unions: HashMap::new(),
         found: Vec::new(),
         count: 0,
         depth: 0,
@@ -38,6 +40,44 @@ pub fn differences(reader: &Document, writer: &Document, sides: Sides) -> Vec<Di
     vec![Difference::avro("TYPE_MISMATCH", what, limit)]
 }
 
+/// The places of a union's branches, by what a writer's type must be called to match them.
+#[derive(Default)]
+struct Branches<'a> {
+    unnamed: Vec<usize>,
+    /// Includes aliases.
+    by_full_name: HashMap<&'a str, Vec<usize>>,
+    by_short_name: HashMap<&'a str, Vec<usize>>,
+}
+
+impl<'a> Branches<'a> {
+    fn of(document: &'a Document, branches: &[Schema], budget: &mut Budget) -> Self {
+        let mut all = Self::default();
+        for (index, branch) in branches.iter().enumerate() {
+            let Shape::Named(at) = branch.shape else {
+                all.unnamed.push(index);
+                continue;
+            };
+            let named = &document.types[at];
+            all.by_short_name.entry(named.short_name()).or_default().push(index);
+            for name in std::iter::once(&named.name).chain(&named.aliases) {
+                if !budget.spend(1 + name.len() / 256) {
+                    return all;
+                }
+                all.by_full_name.entry(name.as_str()).or_default().push(index);
+            }
+        }
+        all
+    }
+
+    /// The branches that may read `writer`, a type of `document`. The likeliest come first.
+    fn candidates(&self, document: &Document, writer: &Schema) -> [&[usize]; 2] {
+        let Shape::Named(at) = writer.shape else { return [self.unnamed.as_slice(), &[]] };
+        let named = &document.types[at];
+        [self.by_full_name.get(named.name.as_str()), self.by_short_name.get(named.short_name())]
+            .map(|found| found.map(Vec::as_slice).unwrap_or_default())
+    }
+}
+
 struct Check<'a> {
     reader: &'a Document,
     writer: &'a Document,
@@ -49,6 +89,8 @@ struct Check<'a> {
     judged: Option<HashMap<(usize, usize), bool>>,
     /// That cache, while `judged` is `None`.
     verdicts: HashMap<(usize, usize), bool>,
+    /// The reader's unions, by the address of their branches.
+    unions: HashMap<*const Schema, Rc<Branches<'a>>>,
     found: Vec<Difference>,
     /// The number of differences, including unreported ones.
     count: usize,
@@ -119,7 +161,7 @@ impl Check<'_> {
                 }
             }
             (Union(branches), _) => {
-                if !branches.iter().any(|branch| self.fits(branch, writer)) {
+                if !self.has_branch(branches, writer) {
                     self.lacks_branch(writer);
                 }
             }
@@ -135,6 +177,15 @@ impl Check<'_> {
             | (Bytes | String, Bytes | String) => {}
             _ => self.mismatch(reader, writer),
         }
+    }
+
+    fn has_branch(&mut self, branches: &[Schema], writer: &Schema) -> bool {
+        let (document, budget) = (self.reader, &mut self.budget);
+        let known = self.unions.entry(branches.as_ptr());
+        let known = Rc::clone(known.or_insert_with(|| Rc::new(Branches::of(document, branches, budget))));
+        self.budget.spend(self.writer.type_name(writer).len() / 256);
+        let candidates = known.candidates(self.writer, writer);
+        candidates.into_iter().flatten().any(|at| self.fits(&branches[*at], writer))
     }
 
     fn lacks_branch(&mut self, writer: &Schema) {
@@ -162,7 +213,7 @@ impl Check<'_> {
 
     fn named(&mut self, reader: usize, writer: usize) {
         let pair = (reader, writer);
-        // Most pairs of two unions end here, and are not cached.
+        // A pair with different names is not worth caching.
         if self.judged.is_some() && !self.has_same_name(reader, writer) {
             self.count += 1;
             return;
@@ -294,6 +345,18 @@ mod tests {
         assert_eq!(kinds(&list, &list), Vec::<&str>::new());
         let other = record(r#"{"name":"x","type":"string"},{"name":"next","type":["null","R"]}"#);
         assert_eq!(kinds(&other, &list), ["TYPE_MISMATCH", "MISSING_UNION_BRANCH"]);
+    }
+
+    #[test]
+    fn the_branches_of_a_large_union_are_found_by_name_and_alias() {
+        let union = |count: usize, name: fn(usize) -> String| {
+            let fixed = |n| format!(r#"{{"type":"fixed","size":1,{}}}"#, name(n));
+            format!("[{}]", (0..count).map(fixed).collect::<Vec<_>>().join(","))
+        };
+        let old = union(4_000, |n| format!(r#""name":"a.F{n}""#));
+        assert!(kinds(&union(4_001, |n| format!(r#""name":"b.F{n}""#)), &old).is_empty());
+        assert!(kinds(&union(4_001, |n| format!(r#""name":"G{n}","aliases":["a.F{n}"]"#)), &old).is_empty());
+        assert_eq!(kinds(&union(3_999, |n| format!(r#""name":"a.F{n}""#)), &old), ["MISSING_UNION_BRANCH"]);
     }
 
     #[test]

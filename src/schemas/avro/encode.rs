@@ -210,7 +210,7 @@ impl Writer<'_> {
             (Shape::Float | Shape::Double, _) => self.float(schema.shape == Shape::Double, value)?,
             (Shape::Bytes, _) => self.binary(&schema.properties, value).map(|bytes| self.counted(&bytes))?,
             (Shape::String, Json::String(text)) => {
-                if self.is_uuid(&schema.properties) && logical::uuid(text).is_none() {
+                if is_uuid(&schema.properties) && logical::uuid(text).is_none() {
                     return Err("a UUID such as \"0f8fad5b-d9cb-469f-a165-70867728950e\"".to_owned());
                 }
                 self.counted(text.as_bytes());
@@ -220,17 +220,13 @@ impl Writer<'_> {
         Ok(())
     }
 
-    fn is_uuid(&self, properties: &Members) -> bool {
-        !self.is_default && logical::name(properties) == Some("uuid")
-    }
-
     fn integer(&mut self, schema: &Schema, value: &Json) -> Result<(), String> {
         let is_long = schema.shape == Shape::Long;
-        let temporal = Temporal::of(&schema.properties, is_long).filter(|_| !self.is_default);
+        let temporal = Temporal::of(&schema.properties, is_long);
         let number = value.as_integer().or_else(|| {
             self.changed(|| RESPELLED);
             match value {
-                Json::String(text) => temporal?.count(text),
+                Json::String(text) => temporal.filter(|_| !self.is_default)?.count(text),
                 _ => value.as_decimal()?.to_i128()?.try_into().ok(),
             }
         });
@@ -289,7 +285,8 @@ impl Writer<'_> {
     }
 
     fn fixed(&mut self, named: &Named, size: usize, value: &Json) -> Result<(), String> {
-        let uuid = value.as_str().filter(|_| self.is_uuid(&named.properties)).and_then(logical::uuid);
+        let uuid =
+            value.as_str().filter(|_| !self.is_default && is_uuid(&named.properties)).and_then(logical::uuid);
         let bytes = if let Some(uuid) = uuid {
             self.changed(|| RESPELLED);
             Some(uuid.to_vec())
@@ -458,7 +455,12 @@ impl Writer<'_> {
                     let was_default = std::mem::replace(&mut self.is_default, true);
                     let written = self.value(&field.schema, default, &here);
                     self.is_default = was_default;
-                    written?;
+                    written.map_err(|mut error| {
+                        if !was_default && self.beyond_limit.is_none() {
+                            error.why.insert_str(0, "the field is missing and its default is invalid: ");
+                        }
+                        error
+                    })?;
                 }
                 (None, None) => {
                     return Err(Unwritable::new(
@@ -480,6 +482,10 @@ impl Writer<'_> {
             None => Ok(()),
         }
     }
+}
+
+fn is_uuid(properties: &Members) -> bool {
+    logical::name(properties) == Some("uuid")
 }
 
 fn listed<'a>(names: impl ExactSizeIterator<Item = &'a str>, separator: &str) -> String {

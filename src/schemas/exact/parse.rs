@@ -5,15 +5,22 @@ use super::{Json, Members};
 impl Json {
     /// `depth_max` is the maximum nesting of arrays and objects. An error has the line and column.
     pub fn parse(text: &[u8], depth_max: usize) -> Result<Self, String> {
-        let text = std::str::from_utf8(text)
-            .map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))?;
-        Parser { text, at: 0, depth_max, has_comments: false }.whole()
+        Parser::new(utf8(text)?, depth_max).whole()
+    }
+
+    /// Like [`Self::parse`], but refuses an object that has a name twice, since one of the values would be lost.
+    pub fn parse_unique(text: &[u8], depth_max: usize) -> Result<Self, String> {
+        Parser { has_unique_names: true, ..Parser::new(utf8(text)?, depth_max) }.whole()
     }
 
     /// Like [`Self::parse`], but skips `//` and `/* */` comments.
     pub(crate) fn parse_with_comments(text: &str, depth_max: usize) -> Result<Self, String> {
-        Parser { text, at: 0, depth_max, has_comments: true }.whole()
+        Parser { has_comments: true, ..Parser::new(text, depth_max) }.whole()
     }
+}
+
+fn utf8(text: &[u8]) -> Result<&str, String> {
+    std::str::from_utf8(text).map_err(|error| format!("invalid UTF-8 at byte {}", error.valid_up_to() + 1))
 }
 
 struct Parser<'a> {
@@ -21,9 +28,14 @@ struct Parser<'a> {
     at: usize,
     depth_max: usize,
     has_comments: bool,
+    has_unique_names: bool,
 }
 
 impl<'a> Parser<'a> {
+    fn new(text: &'a str, depth_max: usize) -> Self {
+        Self { text, at: 0, depth_max, has_comments: false, has_unique_names: false }
+    }
+
     fn whole(mut self) -> Result<Json, String> {
         let value = self.value(0)?;
         match self.next() {
@@ -123,6 +135,9 @@ impl<'a> Parser<'a> {
                 return Err(self.expected("a name in double quotes"));
             }
             let name = self.string()?;
+            if self.has_unique_names && members.contains_key(&name) {
+                return Err(self.error(&format!("the name {:?} is repeated", crate::beginning(&name, 60))));
+            }
             self.next();
             if !self.take(":") {
                 return Err(self.expected("':'"));

@@ -23,8 +23,8 @@ const WORK_OF_MATCHING: usize = 20;
 /// A name that needs more backtracking does not match.
 const BACKTRACKS_MAX: usize = 10_000;
 
-/// Whether the schemas have changed places, and a subschema of each.
-type Pair = (bool, usize, usize);
+/// [`Comparison::is_turned`], [`Comparison::is_exclusive`], and a subschema of each schema.
+type Pair = (bool, bool, usize, usize);
 
 enum Verdict {
     /// The pair is being compared. If it contains itself, it is assumed to be compatible there.
@@ -40,6 +40,9 @@ pub(super) struct Comparison<'a> {
     update: &'a Model,
     /// Set within an odd number of `not`.
     is_turned: bool,
+    /// Set within one of several alternatives of a `oneOf`. An `enum` does not stand for a `const` there, as in Confluent's
+    /// registry, since another alternative may accept the value too.
+    is_exclusive: bool,
     policy: Policy,
     verdicts: HashMap<Pair, Verdict>,
     /// The pairs found compatible, in that order. They are forgotten if an assumption that they may rest on fails.
@@ -58,6 +61,7 @@ impl<'a> Comparison<'a> {
             original,
             update,
             is_turned: false,
+            is_exclusive: false,
             policy,
             verdicts: HashMap::new(),
             compatible: Vec::new(),
@@ -72,7 +76,7 @@ impl<'a> Comparison<'a> {
     /// Why `update` rejects values that `original` accepted. The result is void once a limit is exceeded.
     pub(super) fn of(&mut self, original: usize, update: usize) -> Rc<Changes> {
         let ((original, one), (update, other)) = (self.original.at(original), self.update.at(update));
-        let pair = (self.is_turned, original, update);
+        let pair = (self.is_turned, self.is_exclusive, original, update);
         self.work.spend(1);
         match self.verdicts.get_mut(&pair) {
             Some(Verdict::Known(changes)) => return Rc::clone(changes),
@@ -122,13 +126,22 @@ impl<'a> Comparison<'a> {
         self.of(original, update).all.is_empty()
     }
 
+    /// Like [`Self::fits`], where `update` is one of the `count` parts of a combination.
+    fn fits_part(&mut self, original: usize, update: usize, (criterion, count): (Criterion, usize)) -> bool {
+        let before = self.is_exclusive;
+        self.is_exclusive |= criterion == Criterion::One && count > 1;
+        let fits = self.fits(original, update);
+        self.is_exclusive = before;
+        fits
+    }
+
     fn nodes(&mut self, original: usize, update: usize, changes: &mut Changes) {
         let (one, other) = (&self.original.nodes[original], &self.update.nodes[update]);
         let is_compatible = match (one, other) {
             (Node::Nothing, _) | (_, Node::Anything) => true,
             (Node::Combined(..), Node::Combined(..)) => false,
             (_, Node::Combined(criterion, parts)) if parts.len() == 1 || *criterion != Criterion::All => {
-                parts.iter().any(|part| self.fits(original, *part))
+                parts.iter().any(|part| self.fits_part(original, *part, (*criterion, parts.len())))
             }
             (Node::Combined(criterion, parts), _) if parts.len() == 1 || *criterion == Criterion::All => {
                 parts.iter().any(|part| self.fits(*part, update))
@@ -142,7 +155,11 @@ impl<'a> Comparison<'a> {
             | (Node::Conditional, Node::Conditional) => {}
             (Node::Text(one), Node::Text(other)) => keywords::texts(one, other, changes),
             (Node::Number(one), Node::Number(other)) => keywords::numbers(one, other, changes),
-            (Node::Values(one), Node::Values(other)) => keywords::values(one, other, changes),
+            (Node::Values(one, was_const), Node::Values(other, is_const))
+                if was_const == is_const || !self.is_exclusive =>
+            {
+                keywords::values(one, other, changes);
+            }
             (Node::Not(one), Node::Not(other)) => self.not(*one, *other, changes),
             (Node::Object(one), Node::Object(other)) => self.objects(one, other, changes),
             (Node::Array(one), Node::Array(other)) => self.arrays(one, other, changes),
@@ -195,7 +212,7 @@ impl<'a> Comparison<'a> {
                 .collect::<Vec<_>>()
         });
         let mut fits = |one: usize, two: usize| {
-            let fits = self.fits(parts[one], others[two]);
+            let fits = self.fits_part(parts[one], others[two], (other_criterion, others.len()));
             (!self.is_abandoned()).then_some(fits)
         };
         let is_covered = match parts.len() <= others.len() {
@@ -394,7 +411,7 @@ fn work(node: &Node) -> usize {
         all.into_iter().map(|name| 1 + name.len() / 64).sum()
     }
     match node {
-        Node::Values(values) => names(values),
+        Node::Values(values, _) => names(values),
         Node::Text(text) => names(&text.pattern),
         Node::Number(number) => number.multiple_of.as_ref().map_or(0, |it| (it.digits() / 64).pow(2)),
         Node::Object(object) => {

@@ -40,8 +40,8 @@ pub enum Node {
     Number(Box<Number>),
     Object(Box<Object>),
     Array(Box<Array>),
-    /// One of these values, each as a text that equal values share.
-    Values(BTreeSet<String>),
+    /// One of these values, each as a text that equal values share, and whether the keyword is `const`.
+    Values(BTreeSet<String>, bool),
     Not(usize),
     /// `if`, `then` and `else`.
     Conditional,
@@ -268,9 +268,10 @@ impl Loader<'_> {
             object.get("enum").and_then(Json::as_array),
             self.keyword(object, "const").map(std::slice::from_ref),
         ];
-        parts.extend(
-            values.into_iter().flatten().map(|values| Node::Values(values.iter().map(comparable).collect())),
-        );
+        for (values, is_const) in values.into_iter().zip([false, true]) {
+            parts
+                .extend(values.map(|values| Node::Values(values.iter().map(comparable).collect(), is_const)));
+        }
         if ["if", "then", "else"].iter().any(|key| self.keyword(object, key).is_some()) {
             parts.push(Node::Conditional);
         }

@@ -73,11 +73,24 @@ fn rewrite(schema: &mut Json, draft: Draft) {
     }
 }
 
-/// Escapes a hyphen after a class in brackets, as in `[\w-.]`, which Java and browsers take literally.
+/// Escapes a hyphen after a class in brackets, as in `[\w-.]`, which Java and browsers take literally, and
+/// spells out what Java quotes between `\Q` and `\E`.
 pub(super) fn pattern(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let (mut characters, mut is_in_brackets) = (text.chars().peekable(), false);
     while let Some(character) = characters.next() {
+        if character == '\\' && characters.next_if_eq(&'Q').is_some() {
+            while let Some(quoted) = characters.next() {
+                if quoted == '\\' && characters.next_if_eq(&'E').is_some() {
+                    break;
+                } else if quoted.is_ascii_punctuation() {
+                    out.push_str(&format!("\\x{:02X}", u32::from(quoted)));
+                } else {
+                    out.push(quoted);
+                }
+            }
+            continue;
+        }
         out.push(character);
         match character {
             '[' | ']' => is_in_brackets = character == '[',

@@ -86,3 +86,26 @@ fn a_malformed_keyword_is_refused_with_its_place() {
         assert!(Document::parse(schema, &[], false).is_ok());
     }
 }
+
+#[test]
+fn a_pattern_may_quote_text_as_in_java() {
+    for schema in [r#"{"pattern":"^\\Qa.b(\\E+$"}"#, r#"{"pattern":"\\Qa.b(("}"#] {
+        assert_eq!(check(schema, &[], r#""a.b((""#), Ok(()));
+        assert!(check(schema, &[], r#""axb((""#).is_err());
+    }
+}
+
+#[test]
+fn an_enum_stands_for_a_const_except_in_one_of() {
+    let parse = |text: &str| crate::Parsed::read(crate::Kind::Json, text, &[], true).unwrap();
+    let sides = crate::difference::Sides { reader: "new", writer: "old" };
+    for (reader, is_compatible) in [
+        (r#"{"enum":["x","y"]}"#, true),
+        (r#"{"anyOf":[{"enum":["x","y"]},{"type":"string"}]}"#, true),
+        (r#"{"oneOf":[{"const":"x"},{"const":"y"}]}"#, true),
+        (r#"{"oneOf":[{"enum":["x","y"]},{"type":"string"}]}"#, false),
+    ] {
+        let found = parse(reader).differences(&parse(r#"{"const":"x"}"#), sides);
+        assert_eq!(found.is_empty(), is_compatible, "{reader}");
+    }
+}

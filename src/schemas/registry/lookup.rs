@@ -42,11 +42,18 @@ pub(super) struct Search<'a> {
     subject: &'a Subject,
     candidate: &'a Candidate,
     fingerprint: OnceCell<Fingerprint>,
+    /// Whether to pass over a text in which Protobuf messages have other indexes than in the candidate.
+    needs_same_indexes: bool,
 }
 
 impl<'a> Search<'a> {
     pub(super) fn new(state: &'a State, subject: &'a Subject, candidate: &'a Candidate) -> Self {
-        Self { state, subject, candidate, fingerprint: OnceCell::new() }
+        Self { state, subject, candidate, fingerprint: OnceCell::new(), needs_same_indexes: false }
+    }
+
+    /// For a client that can be given a new version instead of one with which its records would be misread.
+    pub(super) fn needing_same_indexes(self, needs_same_indexes: bool) -> Self {
+        Self { needs_same_indexes, ..self }
     }
 
     /// Whether a client that sends the candidate means this version. It may omit the references.
@@ -85,7 +92,10 @@ impl<'a> Search<'a> {
             )
         });
         let was_stored_as = || match (parsed, (stored.kind == Kind::Protobuf).then(parse).flatten()) {
-            (Parsed::Protobuf(sent), Some(Parsed::Protobuf(old))) => sent.was_stored_as(&old, *is_normalized),
+            (Parsed::Protobuf(sent), Some(Parsed::Protobuf(old))) => {
+                (!self.needs_same_indexes || sent.keeps_indexes_in(&old))
+                    && sent.was_stored_as(&old, *is_normalized)
+            }
             _ => false,
         };
         other.is_some_and(|other| own.matches(other)) || stored.is_legacy && was_stored_as()

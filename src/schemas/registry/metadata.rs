@@ -4,6 +4,8 @@
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
+use super::ApiError;
+
 const MEMBERS: [&str; 3] = ["tags", "properties", "sensitive"];
 /// The property that holds a schema's version, so that the same text can be a new version.
 const VERSION: &str = "confluent:version";
@@ -31,6 +33,32 @@ pub(super) fn as_map(value: &Value, part: fn(&Value) -> Value) -> Value {
     let mut members: Vec<_> = members.iter().map(|(name, value)| (name.clone(), part(value))).collect();
     members.sort_by(|one, other| order(&one.0, &other.0));
     members.into_iter().collect()
+}
+
+/// Whether `value` can be read as a string. Here and in the next two functions, null stands for anything.
+pub(super) fn is_text(value: &Value) -> bool {
+    !value.is_array() && !value.is_object()
+}
+
+pub(super) fn is_set(value: &Value) -> bool {
+    value.is_null() || value.as_array().is_some_and(|items| items.iter().all(is_text))
+}
+
+pub(super) fn is_map(value: &Value, is_part: fn(&Value) -> bool) -> bool {
+    value.is_null() || value.as_object().is_some_and(|members| members.values().all(is_part))
+}
+
+/// Refuses a member of a request that has the wrong JSON type.
+pub(super) fn require(is_right: bool, name: &str, what: &str) -> Result<(), ApiError> {
+    if is_right { Ok(()) } else { Err(ApiError::new(400, format!("Invalid request: {name} must be {what}"))) }
+}
+
+/// Rejects metadata that clients could not parse.
+pub(super) fn check(metadata: &Value) -> Result<(), ApiError> {
+    require(metadata.is_object(), "metadata", "an object")?;
+    require(is_map(&metadata["tags"], is_set), "metadata.tags", "an object of lists of strings")?;
+    require(is_map(&metadata["properties"], is_text), "metadata.properties", "an object of strings")?;
+    require(is_set(&metadata["sensitive"]), "metadata.sensitive", "a list of strings")
 }
 
 fn is_empty(value: &Value) -> bool {

@@ -41,6 +41,14 @@ fn heading(subject: &str, number: i32, version: &Version) -> Map<String, Value> 
     members.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
+/// Tells consumers that records with this schema may have the encoding of an earlier version of klamm.
+fn mark_legacy(mut answer: Value, entry: &IdEntry) -> Value {
+    if entry.schema.is_legacy {
+        answer["legacy"] = json!(true);
+    }
+    answer
+}
+
 pub(super) fn entity(subject: &str, number: i32, version: &Version) -> Value {
     let mut object = heading(subject, number, version);
     version.schema.add_to(&mut object);
@@ -255,7 +263,7 @@ impl State {
                 if request.is_set("fetchMaxId") {
                     answer["maxId"] = json!(self.ids.get(place.subject.context()).map(|ids| ids.last));
                 }
-                Ok(answer)
+                Ok(mark_legacy(answer, entry))
             }
             Some("schema") => Ok(self.describe(&place, request)?["schema"].take()),
             Some("subjects") => {
@@ -290,7 +298,7 @@ impl State {
                     answer.insert("ts".into(), json!(version.timestamp_ms));
                     answer.insert("deleted".into(), json!(version.is_deleted));
                 }
-                Ok(answer.into())
+                Ok(mark_legacy(answer.into(), entry))
             }
             Some("ids") => {
                 let ids = found.iter().map(|(context, (id, _))| {

@@ -28,7 +28,8 @@ impl State {
         if self.subjects.contains_key(near.full()) { near } else { Subject::new(&reference.subject) }
     }
 
-    /// Parses a schema of `context` with all its references. A new schema cannot refer to a deleted version.
+    /// Parses a schema of `context` with all its references. A new schema cannot refer to a deleted version,
+    /// unless the subject has that schema again.
     pub fn parse(&self, context: &str, schema: &Stored, is_new: bool) -> Result<Parsed, Invalid> {
         let mut needed =
             Collector { state: self, found: Vec::new(), seen: HashSet::new(), around: Vec::new(), is_new };
@@ -108,9 +109,12 @@ impl<'a> Collector<'a> {
                     "reference {name:?} leads to subject {subject:?}, version {version}, which {why}"
                 ))
             };
+            let is_live = |id: i32| self.state.versions(&referred, false).any(|(_, it)| it.id == id);
             let schema = match self.state.version(&referred, *version) {
                 None => return unusable("is not there"),
-                Some(found) if found.is_deleted && self.is_new && self.around.is_empty() => {
+                Some(found)
+                    if found.is_deleted && self.is_new && self.around.is_empty() && !is_live(found.id) =>
+                {
                     return unusable("is deleted");
                 }
                 Some(found) => &found.schema,

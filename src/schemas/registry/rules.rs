@@ -6,7 +6,9 @@ use md5::{Digest as _, Md5};
 use serde_json::Value;
 
 use super::ApiError;
-use super::metadata::{arranged, as_map, as_set, as_text, hash_texts, merged_by};
+use super::metadata::{
+    arranged, as_map, as_set, as_text, hash_texts, is_map, is_set, is_text, merged_by, require,
+};
 
 /// The lists of a rule set, with the modes that their rules may have.
 const PHASES: [(&str, [&str; 3]); 3] = [
@@ -33,8 +35,31 @@ pub(super) fn has_type(rule_set: &Value, wanted: &str) -> bool {
     all_rules(rule_set).any(|rule| rule["type"] == wanted)
 }
 
+/// Rejects a rule set that clients could not parse.
+fn check_types(rule_set: &Value) -> Result<(), ApiError> {
+    require(rule_set.is_object(), "ruleSet", "an object")?;
+    require(is_text(&rule_set["enableAt"]), "ruleSet.enableAt", "a string")?;
+    for (phase, _) in PHASES {
+        let list = &rule_set[phase];
+        require(list.is_null() || list.is_array(), &format!("ruleSet.{phase}"), "a list of rules")?;
+        for (at, rule) in rules(rule_set, phase).iter().enumerate() {
+            for name in RULE_MEMBERS {
+                let (is_right, what) = match name {
+                    "tags" => (is_set(&rule[name]), "a list of strings"),
+                    "params" => (is_map(&rule[name], is_text), "an object of strings"),
+                    "disabled" => (is_text(&rule[name]), "true or false"),
+                    _ => (is_text(&rule[name]), "a string"),
+                };
+                require(is_right, &format!("ruleSet.{phase}[{at}].{name}"), what)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Rejects rules that no client could run.
 pub(super) fn check(rule_set: &Value) -> Result<(), ApiError> {
+    check_types(rule_set)?;
     for (phase, modes) in PHASES {
         let mut names = HashSet::new();
         for (at, rule) in rules(rule_set, phase).iter().enumerate() {

@@ -110,7 +110,10 @@ fn accepted(name: &str, value: &Value) -> Result<Result<Value, &'static str>, Ap
         (Holds::Text, _) if text.is_string() => Ok(text),
         (Holds::Text, _) => Err("it must be a string"),
         _ if !value.is_object() => Err("it must be an object"),
-        (Holds::Metadata, _) => Ok(metadata::canonical(value)),
+        (Holds::Metadata, _) => {
+            metadata::check(value)?;
+            Ok(metadata::canonical(value))
+        }
         (Holds::Rules, _) => {
             rules::check(value)?;
             Ok(rules::canonical(value))

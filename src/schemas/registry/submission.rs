@@ -54,6 +54,7 @@ impl Stored {
             }
         };
         let (metadata, rule_set) = (member(body, "metadata").cloned(), member(body, "ruleSet").cloned());
+        metadata.iter().try_for_each(metadata::check)?;
         rule_set.iter().try_for_each(rules::check)?;
         let text = text("schema")?.to_owned();
         Ok(Self { kind, text, references, metadata, rule_set }.with_canonical_contract())

@@ -40,7 +40,21 @@ impl Shell {
     }
 
     fn consume(&self, words: &[&str]) -> String {
-        self.broker.ask(&[&["consume", "-e", &self.url], words].concat()).well()
+        self.consumed(words).well()
+    }
+
+    fn consumed(&self, words: &[&str]) -> Said {
+        self.broker.ask(&[&["consume", "-e", &self.url], words].concat())
+    }
+
+    /// Stores schema 1 as older releases did, without a GUID.
+    fn store_legacy(&self, kind: &str, schema: &str) {
+        let key = r#"{"keytype":"SCHEMA","subject":"old","version":1,"magic":1}"#;
+        let value = serde_json::json!({ "id": 1, "schemaType": kind, "schema": schema }).to_string();
+        self.produce(&["_schemas", "--json"], &serde_json::json!({ "key": key, "value": value }).to_string())
+            .well();
+        // A write waits until the registry has read the whole topic.
+        self.register("later", "a.avsc", r#""int""#, &[]);
     }
 }
 
@@ -145,4 +159,67 @@ fn bytes_that_older_releases_wrote_with_a_length_are_read_on_request() {
     shell.produce(&["t", "--schema=t-value"], r#""new""#).well();
     assert_eq!(shell.consume(&["t"]), "\"\\u0006old\"\n\"new\"\n");
     assert_eq!(shell.consume(&["t", "--legacy-encoding"]), "\"old\"\n\"new\"\n");
+}
+
+#[test]
+fn a_record_of_an_older_schema_is_not_misread_silently() {
+    let order = r#"syntax = "proto3"; message Order { map<string, string> tags = 1;
+        message Paid { string by = 1; } message Refunded { string why = 1; } }"#;
+    let decimal = r#"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#;
+    let (paid, refunded) = (r#"{"by":""}"#, r#"{"why":""}"#);
+    for (kind, schema, [ambiguous, current, legacy], [clear, only]) in [
+        ("PROTOBUF", order, ["\x04\0\x02", refunded, paid], ["\x04\0\x04", refunded]),
+        ("AVRO", decimal, ["\x02\x04", r#""5.16""#, r#""0.04""#], ["\x07", r#""0.07""#]),
+    ] {
+        let shell = Shell::start();
+        shell.store_legacy(kind, schema);
+        shell.produce(&["ambiguous"], &format!("\0\0\0\0\x01{ambiguous}\n").repeat(2)).well();
+        shell.produce(&["clear"], &format!("\0\0\0\0\x01{clear}\n")).well();
+        for (flags, value) in [(&[][..], current), (&["--legacy-encoding"], legacy)] {
+            let said = shell.consumed(&[&["ambiguous"], flags].concat());
+            assert_eq!(said.err.matches("--legacy-encoding").count(), 1, "{said:?}");
+            assert_eq!(said.well(), format!("{value}\n").repeat(2));
+            let said = shell.consumed(&[&["clear"], flags].concat());
+            assert!(!said.err.contains("--legacy-encoding"), "{said:?}");
+            assert_eq!(said.well(), format!("{only}\n"));
+        }
+    }
+}
+
+#[test]
+fn an_id_that_two_contexts_could_mean_is_reported() {
+    let shell = Shell::start();
+    let register =
+        |subject, field| shell.register(subject, "a.avsc", &record("R", field, r#""string""#), &[]);
+    let (amount, note) = ("{\"amount\":\"hi\"}\n", "{\"note\":\"hi\"}\n");
+    register("common", "amount");
+    shell.produce(&["sales", "--schema=common"], amount).well();
+    register(":.stage:sales-value", "note");
+    let said = shell.consumed(&["sales"]);
+    assert!(said.err.contains("'/contexts/.' (the default context) or '/contexts/.stage'"), "{said:?}");
+    for (context, line) in [(".", amount), (".stage", note)] {
+        let said =
+            shell.broker.ask(&["consume", "sales", "-e", &format!("{}/contexts/{context}", shell.url)]);
+        assert!(!said.err.contains("/contexts/"), "{said:?}");
+        assert_eq!(said.well(), line);
+    }
+    register("sales-value", "other");
+    assert_eq!(shell.consume(&["sales"]), amount);
+}
+
+#[test]
+fn repeated_keys_and_invalid_defaults_are_refused() {
+    let shell = Shell::start();
+    let uuid = r#"{"type":"string","logicalType":"uuid"},"default":"""#;
+    shell.register("uuid", "a.avsc", &record("R", "d", uuid), &[]);
+    shell.register("int", "a.avsc", &record("R", "d", r#""int""#), &[]);
+    shell.register("map", "a.proto", r#"syntax = "proto3"; message M { map<int32, int32> m = 1; }"#, &[]);
+    for (subject, line, why) in [
+        ("uuid", "{}", "records:1: .d: the field is missing and its default is invalid: a UUID"),
+        ("int", r#"{"d":1,"d":2}"#, r#"the name "d" is repeated"#),
+        ("map", r#"{"m":{"1":1,"01":2}}"#, r#".m."01": the key is also given as "1""#),
+    ] {
+        let said = shell.produce(&["t", "--schema", subject], line).failed(1);
+        assert!(said.contains(why), "{said}");
+    }
 }

@@ -107,8 +107,9 @@ impl Encoder<'_> {
 
     fn field(self, member: &Member, value: &Json, depth: usize, writer: &mut Writer) -> Result<(), Fault> {
         if let Some(key_kind) = member.key {
+            let mut keys = HashMap::new();
             for (key, value) in value.as_object().ok_or_else(|| expected("an object", value))? {
-                let entry = self.entry(key_kind, key, member, value, depth);
+                let entry = self.entry((key_kind, key.as_str()), member, value, depth, &mut keys);
                 writer.bytes(member.number, entry.map_err(|fault| fault.in_key(key))?);
             }
         } else if member.is_list() {
@@ -138,17 +139,22 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    fn entry(
+    /// `keys` has the map's earlier keys by their bytes, because a number has several spellings.
+    fn entry<'v>(
         self,
-        kind: Type,
-        key: &str,
+        (kind, text): (Type, &'v str),
         member: &Member,
         value: &Json,
         depth: usize,
+        keys: &mut HashMap<Vec<u8>, &'v str>,
     ) -> Result<Writer, Fault> {
-        let key = key.parse().ok().filter(|_| kind == Type::Bool).map_or_else(|| key.into(), Json::Bool);
+        let key = text.parse().ok().filter(|_| kind == Type::Bool).map_or_else(|| text.into(), Json::Bool);
+        let key = scalar_bytes(kind, &key)?;
         let mut entry = Writer::default();
-        entry.field(1, kind, &scalar_bytes(kind, &key)?);
+        entry.field(1, kind, &key);
+        if let Some(other) = keys.insert(key, text) {
+            return Err(format!("the key is also given as {:?}", crate::beginning(other, 60)).into());
+        }
         entry.field(2, member.kind, &self.single(member, value, depth)?);
         Ok(entry)
     }

@@ -34,6 +34,12 @@ pub struct Message<'a> {
     pub(super) id: Id,
 }
 
+impl PartialEq for Message<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.symbols, other.symbols) && self.id == other.id
+    }
+}
+
 /// What is wrong with a value, and where.
 struct Fault {
     /// The path in jq syntax, from the inside out.

@@ -256,6 +256,7 @@ impl State {
         let body = request.object()?;
         let changes = Changes::read(&body, ["tagsToAdd", "tagsToRemove"])?;
         let version = Wanted::read(body.get("newVersion"));
+        member(&body, "metadata").into_iter().try_for_each(metadata::check)?;
         let metadata = member(&body, "metadata").or(old.metadata.as_ref()).cloned();
         let schema = Stored {
             text: changes.applied_to(self.parse(subject.context(), old, false)?)?,

@@ -189,3 +189,45 @@ fn responses_say_where_and_since_when_a_schema_is() {
     registry.delete("/subjects/a/versions/1");
     assert_eq!(registry.get("/subjects/a/versions?deletedAsNegative=true").1, json!([-1, 2]));
 }
+
+#[test]
+fn a_descriptor_is_registered_anew_if_an_earlier_text_has_other_message_indexes() {
+    let (map, paid) = ("map<string, string> tags = 1;", "message Paid { string by = 1; }");
+    for (parts, id) in [([map, paid], 2), ([paid, map], 1)] {
+        let source = format!("syntax = \"proto3\"; message Order {{ {} }}", parts.concat());
+        let mut registry = Registry::default();
+        let value = json!({ "id": 1, "schemaType": "PROTOBUF", "schema": source }).to_string();
+        registry.apply(br#"{"keytype":"SCHEMA","subject":"a","version":1}"#, Some(value.as_bytes()));
+        let descriptor = crate::protobuf::Document::parse(&source, &[]).unwrap().serialized();
+        let body = json!({ "schemaType": "PROTOBUF", "schema": descriptor });
+        assert_eq!(registry.must("POST /subjects/a", &body)["id"], 1);
+        for path in ["POST /subjects/a/versions", "POST /subjects/a/versions", "POST /subjects/a"] {
+            assert_eq!(registry.must(path, &body)["id"], id, "{source}");
+        }
+        assert_eq!(registry.get(&format!("/schemas/ids/{id}")).1["legacy"] == true, id == 1);
+    }
+}
+
+#[test]
+fn metadata_and_rules_of_the_wrong_type_are_refused_but_stored_ones_load() {
+    for (key, part) in [
+        ("metadata", json!("owner=me")),
+        ("metadata", json!({ "properties": ["a"] })),
+        ("metadata", json!({ "properties": { "a": {} } })),
+        ("metadata", json!({ "tags": { "a": "PII" } })),
+        ("metadata", json!({ "sensitive": "a" })),
+        ("ruleSet", json!([])),
+        ("ruleSet", json!({ "domainRules": {} })),
+        ("ruleSet", json!({ "domainRules": [{ "name": "r", "type": "CEL", "params": ["a"] }] })),
+    ] {
+        let mut registry = Registry::default();
+        let body = json!({ "id": 1, "schema": "\"int\"", key: part });
+        assert_eq!(registry.code("POST /subjects/a/versions", &body), 400, "{body}");
+        registry
+            .apply(br#"{"keytype":"SCHEMA","subject":"a","version":1}"#, Some(body.to_string().as_bytes()));
+        assert_eq!(registry.get("/schemas/ids/1").0, 200);
+        assert_eq!(registry.code("POST /subjects/a/versions/1/tags", &json!({ key: part })), 400, "{body}");
+    }
+    let config = json!({ "defaultMetadata": { "tags": { "a": "PII" } } });
+    assert_eq!(Registry::default().code("PUT /config", &config), 400);
+}

@@ -82,3 +82,12 @@ fn one_subject_can_be_referenced_under_two_names() {
         assert_eq!(registry.must("POST /subjects/outer/versions", &body)["references"], json!(references));
     }
 }
+
+#[test]
+fn a_deleted_version_can_be_referred_to_once_its_schema_is_registered_again() {
+    let mut registry = with_deleted_pair();
+    assert_eq!(registry.code("POST /subjects/outer/versions", &outer("inner")), 42201);
+    registry.register("inner", &record(&["x"]));
+    assert_eq!(registry.must("POST /subjects/outer/versions", &outer("inner"))["id"], 2);
+    assert_eq!(registry.delete("/subjects/inner/versions/1?permanent=true"), 42206);
+}
