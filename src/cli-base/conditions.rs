@@ -4,7 +4,8 @@ use klamm_query::{Query, QueryError};
 use klamm_record::RecordRef;
 
 use crate::exit::usage;
-use crate::output::Output;
+use crate::output::{Output, warn_directly};
+use crate::schemas::Decoded;
 
 /// Conditions that must all match.
 #[derive(Debug, Default, Clone)]
@@ -13,6 +14,7 @@ pub struct Conditions {
     /// Records whose value was not JSON.
     pub not_json: u64,
     has_reported: bool,
+    has_warned_of_types: bool,
 }
 
 impl Conditions {
@@ -27,9 +29,21 @@ impl Conditions {
     }
 
     /// Whether all conditions match. A value that is not JSON does not match, and is counted.
-    pub fn holds(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
+    pub fn holds(
+        &mut self,
+        topic: &str,
+        decoded: &Decoded,
+        record: &RecordRef<'_>,
+    ) -> Result<bool, QueryError> {
+        let (printed, with_numbers) = (decoded.over(record), decoded.with_numbers(record));
         for query in &self.queries {
-            match query.test(topic, record) {
+            let holds = match &with_numbers {
+                Some(numbers) => {
+                    holds_in_either(query, topic, [numbers, &printed], &mut self.has_warned_of_types)
+                }
+                None => query.test(topic, &printed),
+            };
+            match holds {
                 Ok(true) => {}
                 Err(QueryError::NotJson) => {
                     self.not_json += 1;
@@ -61,4 +75,28 @@ impl Conditions {
             self.report(output);
         }
     }
+}
+
+/// Tests a record with its decimals as numbers, or as it is printed if only that has the types that `query` expects.
+fn holds_in_either(
+    query: &Query,
+    topic: &str,
+    [with_numbers, printed]: [&RecordRef<'_>; 2],
+    has_warned: &mut bool,
+) -> Result<bool, QueryError> {
+    let first = query.judge(topic, with_numbers)?;
+    if first.has_expected_types {
+        return Ok(first.holds);
+    }
+    let second = query.judge(topic, printed)?;
+    if second.has_expected_types {
+        return Ok(second.holds);
+    }
+    if first.holds != second.holds && !std::mem::replace(has_warned, true) {
+        warn_directly(
+            "'--where' may miss records: a condition expects other types than a record has, whether its decimals are \
+             numbers or as printed; give each test its own '--where'",
+        );
+    }
+    Ok(first.holds)
 }

@@ -6,6 +6,7 @@ mod limits;
 mod numbers;
 mod syntax;
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 
@@ -78,6 +79,8 @@ impl DataT for Limited {
 struct Evaluation<'a> {
     lut: &'a Lut<Limited>,
     budget: &'a Budget,
+    /// Set by a comparison of a number with a string or an object.
+    mixes_types: &'a Cell<bool>,
 }
 
 impl<'a> HasLut<'a, Limited> for Evaluation<'a> {
@@ -103,6 +106,11 @@ const COMPARISONS: [Cmp; 6] = [Cmp::Lt, Cmp::Le, Cmp::Gt, Cmp::Ge, Cmp::Eq, Cmp:
 fn comparison<const INDEX: usize>() -> Fun<Limited> {
     let run = Native::<Limited>::new(|(mut context, _)| {
         let (right, left) = (context.pop_var(), context.pop_var());
+        if let (Val::Num(_), Val::TStr(_) | Val::Obj(_)) | (Val::TStr(_) | Val::Obj(_), Val::Num(_)) =
+            (&left, &right)
+        {
+            context.data().mixes_types.set(true);
+        }
         native::bome(Ok(numbers::compare_values(&left, COMPARISONS[INDEX], &right).into()))
     });
     (syntax::comparison_function(COMPARISONS[INDEX]), native::v(2), run)
@@ -121,6 +129,19 @@ fn functions() -> impl Iterator<Item = Fun<Limited>> {
         comparison::<5>,
     ];
     jaq_core::funs().chain(jaq_std::funs()).chain(json).chain([check]).chain(comparisons.map(|make| make()))
+}
+
+/// The result of a condition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Verdict {
+    pub holds: bool,
+    /// Whether the value has the types that the condition expects: it raised no error, and compared no number with a
+    /// string or an object.
+    pub has_expected_types: bool,
+}
+
+fn truth(value: Val) -> Option<()> {
+    (!matches!(value, Val::Null | Val::Bool(false))).then_some(())
 }
 
 /// A compiled query. It sees the value of a record, which has to be JSON.
@@ -214,21 +235,24 @@ impl Query {
         Some((fast_path, fast_path.scan(json)?))
     }
 
-    /// Applies `finish` to the first result for `json`; `None` if there is no result.
+    /// Applies `finish` to the first result for `json`; `None` if there is no result. The second part is
+    /// [`Verdict::has_expected_types`].
     fn first<T: Send>(
         &self,
         (json, scanned): (&[u8], Option<&(&FastPath, Members<'_>)>),
         variables: impl Fn() -> [Val; 5] + Sync,
         finish: fn(Val) -> Option<T>,
-    ) -> Result<Option<T>, QueryError> {
+    ) -> Result<(Option<T>, bool), QueryError> {
         within_budget(json.len(), |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
             let value = named.map_or_else(|| parse(json, budget), Ok)?;
-            let evaluation = Evaluation { lut: &self.filter.lut, budget };
+            let mixes_types = Cell::new(false);
+            let evaluation = Evaluation { lut: &self.filter.lut, budget, mixes_types: &mixes_types };
             let variables = self.has_variables.then(&variables).into_iter().flatten();
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
             let first = self.filter.id.run((context, value)).map(unwrap_valr).next();
-            Ok(first.and_then(Result::ok).and_then(finish))
+            let has_expected_types = !mixes_types.get() && !matches!(first, Some(Err(_)));
+            Ok((first.and_then(Result::ok).and_then(finish), has_expected_types))
         })
     }
 
@@ -240,8 +264,16 @@ impl Query {
         if let Some(result) = scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)) {
             return Ok(result.is_true());
         }
-        let is_true = |first| (!matches!(first, Val::Null | Val::Bool(false))).then_some(());
-        Ok(self.first((json, scanned.as_ref()), || variables(topic, record), is_true)?.is_some())
+        Ok(self.first((json, scanned.as_ref()), || variables(topic, record), truth)?.0.is_some())
+    }
+
+    /// Like [`Self::test`], for a value that has another form to try if this one has the wrong types.
+    pub fn judge(&self, topic: &str, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
+        let Some(json) = record.value else { return Ok(Verdict { holds: false, has_expected_types: true }) };
+        let scanned = self.scan(json);
+        let (first, has_expected_types) =
+            self.first((json, scanned.as_ref()), || variables(topic, record), truth)?;
+        Ok(Verdict { holds: first.is_some(), has_expected_types })
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
@@ -260,7 +292,7 @@ impl Query {
         };
         match self.first((json, scanned.as_ref()), || [const { Val::Null }; 5], print) {
             Err(QueryError::NotJson) => Ok(None),
-            found => found,
+            found => found.map(|(text, _)| text),
         }
     }
 }

@@ -87,10 +87,9 @@ impl Decoded {
         RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }
     }
 
-    /// Like [`Self::over`], but with the value that `--where` sees: decimals are numbers, and unions name no branch.
-    pub fn for_conditions<'a>(&'a self, record: &RecordRef<'a>) -> RecordRef<'a> {
-        let shown = self.over(record);
-        RecordRef { value: self.compared.as_deref().or(shown.value), ..shown }
+    /// Like [`Self::over`], but decimals are numbers, and unions name no branch. `None` if that makes no difference.
+    pub(crate) fn with_numbers<'a>(&'a self, record: &RecordRef<'a>) -> Option<RecordRef<'a>> {
+        Some(RecordRef { value: Some(self.compared.as_deref()?), ..self.over(record) })
     }
 
     /// Whether the decoded key equals the JSON `text`, or is a string of that text.
@@ -115,7 +114,7 @@ fn is_equal(one: &Json, other: &Json) -> bool {
 }
 
 impl Decoder {
-    /// Registry requests run on `runtime`. [`Decoded::for_conditions`] needs `has_conditions`.
+    /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(registry: Registry, runtime: Handle, options: DecodingArgs, has_conditions: bool) -> Self {
         Self { registry, runtime, options, has_conditions, known: HashMap::new() }
     }

@@ -219,9 +219,13 @@ impl Log<'_, '_> {
                 Decoded::default()
             }
         };
-        let (compared, record) = (decoded.for_conditions(record), decoded.over(record));
-        match dump.conditions.as_mut().map_or(Ok(true), |conditions| conditions.holds(topic, &compared)) {
-            Ok(true) => dump.lines.record(dump.output, target, line, &record).map_err(DumpError::Output)?,
+        let shown = decoded.over(record);
+        match dump
+            .conditions
+            .as_mut()
+            .map_or(Ok(true), |conditions| conditions.holds(topic, &decoded, record))
+        {
+            Ok(true) => dump.lines.record(dump.output, target, line, &shown).map_err(DumpError::Output)?,
             Ok(false) => {}
             Err(error) if error.is_of_record() => {
                 dump.failed(format_args!("{target}: offset {offset}: {error}"));

@@ -136,7 +136,7 @@ impl Selection {
         record: &RecordRef<'_>,
     ) -> Result<bool, QueryError> {
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
-            && self.conditions.holds(topic, &decoded.for_conditions(record))?)
+            && self.conditions.holds(topic, decoded, record)?)
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.

@@ -33,4 +33,8 @@ fn message_indexes_do_not_count_maps_unless_the_records_are_legacy() {
         .map(|sum| format!("{{\"why\":\"\",\"sum\":{{\"value\":\"{sum}\",\"precision\":0,\"scale\":2}}}}\n"));
     with_file(&["produce", "sums", &url, "--schema=order", "--message=Refunded"], &sums.concat());
     assert_eq!(broker.ask(&["consume", "sums", "-e", &url, "--where", ".sum > 100"]).well(), sums[1]);
+    assert_eq!(
+        broker.ask(&["consume", "sums", "-e", &url, "--where", ".sum.scale == 2"]).well(),
+        sums.concat()
+    );
 }

@@ -77,11 +77,19 @@ fn decimals_keep_their_digits_and_are_compared_as_numbers() {
         (".amount > 100", &[large, long][..]),
         (".amount < 100", &[small]),
         ("(.amount | tonumber) == 5", &[small]),
+        (".amount | tonumber > 100", &[large, long]),
+        (r#".amount == "5.0000""#, &[small]),
+        (r#".amount != "5.0000""#, &[large, long]),
+        (r#".amount | startswith("5")"#, &[small, large]),
         (".amount == 1234567890123.4567", &[long]),
         (".amount == 1234567890123.4568", &[]),
     ] {
         assert_eq!(shell.consume(&["t", "--where", condition]), lines(expected), "{condition}");
     }
+    let mixed = shell.consumed(&["t", "--where", r#".amount > 100 and (.amount | startswith("5"))"#]);
+    assert_eq!(mixed.err.matches("its own '--where'").count(), 1, "{mixed:?}");
+    let apart = ["t", "--where", ".amount > 100", "--where", r#".amount | startswith("5")"#];
+    assert_eq!(shell.consume(&apart), lines(&[large]));
     let named = shell.consume(&["t", "--union-branches", "--where", ".amount < 100"]);
     assert_eq!(named, lines(&[r#"{"bytes":"5.0000"}"#]));
     let said = shell.produce(&["t", "--schema=t-value"], &lines(&["1", "\"-\""])).failed(1);
