@@ -144,10 +144,9 @@ fn text_matches(pattern: &str, text: &str) -> bool {
 
 /// The first `:NNNN` in a command that is not one of [`PORTS`].
 fn foreign_port(command: &str) -> Option<&str> {
-    let candidates = command.match_indices(':').filter_map(|(at, _)| command.get(at..at + 5));
-    candidates
-        .filter(|port| port.bytes().skip(1).all(|byte| byte.is_ascii_digit()))
-        .find(|port| !PORTS.contains(port))
+    let digits_after = |at: usize| command[at + 1..].bytes().take_while(u8::is_ascii_digit).count();
+    let ports = command.match_indices(':').filter(|(at, _)| matches!(digits_after(*at), 4 | 5));
+    ports.map(|(at, _)| &command[at..at + 5]).find(|port| !PORTS.contains(port))
 }
 
 fn block_problem(page: &Page, block: &Block) -> Option<String> {
