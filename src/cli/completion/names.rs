@@ -4,6 +4,7 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
+use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches as _};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
@@ -13,12 +14,12 @@ use klamm_cli_base::named_clusters;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
 use super::tree;
 
-/// How long the user waits for a cluster or a directory.
+/// How long the user waits for a cluster or a directory, unless the line has `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that fails after a longer time was slow rather than refused.
 const REFUSAL_TIME: Duration = Duration::from_millis(200);
@@ -67,6 +68,7 @@ pub(super) struct Question {
     pub(super) may_be_path: bool,
     /// The flags on the line that select the cluster or directory.
     connection: Vec<String>,
+    timeout: Duration,
 }
 
 impl Question {
@@ -94,7 +96,12 @@ impl Question {
         if is_path || (may_be_path && connection.is_empty()) {
             return None;
         }
+        let timeout = values(matches, "timeout")
+            .last()
+            .filter(|_| matches.value_source("timeout") == Some(ValueSource::CommandLine))
+            .and_then(|text| parse_duration(text).ok());
         Some(Self {
+            timeout: timeout.unwrap_or(TIMEOUT),
             kind,
             prefix,
             typed: typed.to_owned(),
@@ -106,11 +113,12 @@ impl Question {
 
     /// The values, sorted; none if the lookup fails or takes too long.
     pub(super) fn answer(&self) -> Vec<String> {
-        let (kind, flags, (sender, receiver)) = (self.kind, self.connection.clone(), mpsc::channel());
+        let (kind, flags, timeout) = (self.kind, self.connection.clone(), self.timeout);
+        let (sender, receiver) = mpsc::channel();
         // The thread ends with the process, whatever it is waiting for.
-        let _ =
-            std::thread::Builder::new().spawn(move || sender.send(look_up(kind, flags).unwrap_or_default()));
-        let mut names = receiver.recv_timeout(TIMEOUT).unwrap_or_default();
+        let _ = std::thread::Builder::new()
+            .spawn(move || sender.send(look_up(kind, flags, timeout).unwrap_or_default()));
+        let mut names = receiver.recv_timeout(self.timeout).unwrap_or_default();
         let wants_internal = kind != Kind::Topic || self.typed.len() > self.prefix.len();
         names.retain(|name| wants_internal || !name.starts_with("__"));
         names.sort();
@@ -124,7 +132,7 @@ fn values<'m>(matches: &'m ArgMatches, id: &str) -> impl Iterator<Item = &'m str
 }
 
 /// Creates no topic, and neither locks nor writes a directory.
-fn look_up(kind: Kind, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
+fn look_up(kind: Kind, flags: Vec<String>, timeout: Duration) -> anyhow::Result<Vec<String>> {
     if kind == Kind::Cluster {
         return Ok(named_clusters::names());
     }
@@ -140,7 +148,7 @@ fn look_up(kind: Kind, flags: Vec<String>) -> anyhow::Result<Vec<String>> {
     }
     let clock = SystemClock::new();
     Runtime::new(0)?.block_on(async {
-        let limit = |options: &mut ClientOptions| options.bootstrap_timeout = TIMEOUT;
+        let limit = |options: &mut ClientOptions| options.bootstrap_timeout = timeout;
         // The first attempt is brief, so that the user does not wait while a refused connection is retried.
         let once = |options: &mut ClientOptions| options.bootstrap_timeout = Duration::ZERO;
         let (start, output) = (clock.elapsed(), &mut Output::discard());

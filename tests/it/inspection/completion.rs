@@ -38,7 +38,9 @@ fn names_are_offered_where_an_argument_takes_them() {
         ("cons|", None),
         ("consume -d missing |", Some("")),
     ] {
-        assert_eq!(names(&desk, line).as_deref(), expected, "{line}");
+        let may_wait = expected.is_some() && !line.starts_with("dump-segment");
+        let line = format!("{line}{}", if may_wait { " --timeout=90s" } else { "" });
+        assert_eq!(names(&desk, &line).as_deref(), expected, "{line}");
     }
     assert_eq!(std::fs::read_dir(desk.path("")).unwrap().count(), 0);
 }
@@ -72,8 +74,8 @@ fn bash_gets_odd_group_names_quoted() {
         .well();
     }
     assert_eq!(names(&desk, "top -b |").unwrap(), "@prod");
-    assert_eq!(names(&desk, "consume t -b @prod --group=a\\ |").unwrap(), "--group=a b");
-    let script = r#"source <("$0" completions bash); COMP_WORDS=("$0" groups lag -b @prod ""); COMP_CWORD=5
+    assert_eq!(names(&desk, "consume t -b @prod --timeout=90s --group=a\\ |").unwrap(), "--group=a b");
+    let script = r#"source <("$0" completions bash); COMP_WORDS=("$0" groups lag --timeout 90s -b @prod ""); COMP_CWORD=7
         _klamm "$0" "" @prod; printf '%s\n' "${COMPREPLY[@]}""#;
     let mut bash = Command::new("bash");
     bash.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path(""));
