@@ -200,7 +200,8 @@ impl Query {
         // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
         let code = if term.is_some() { REWRITTEN } else { text };
         let rewritten = term.map(|body| Def { name: REWRITTEN, args: Vec::new(), body });
-        let definitions = definitions.map(|definition| -> Def<&str> { definition }).chain(rewritten);
+        let mut definitions: Vec<Def<&str>> = definitions.collect::<Vec<Def<&'static str>>>();
+        definitions.extend(rewritten);
         let arena = Arena::default();
         let loaded = Loader::new(definitions).load(&arena, File { code, path: () });
         let modules = loaded.map_err(|errors| {

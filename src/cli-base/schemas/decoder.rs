@@ -44,8 +44,11 @@ pub struct Decoder {
     options: DecodingArgs,
     has_conditions: bool,
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
-    known: HashMap<String, HashMap<(Side, SchemaId), Option<Rc<Known>>>>,
+    known: HashMap<String, TopicSchemas>,
 }
+
+/// `None` for an id that the registry does not have.
+type TopicSchemas = HashMap<(Side, SchemaId), Option<Rc<Known>>>;
 
 /// A schema, as one topic's keys or values use it.
 struct Known {

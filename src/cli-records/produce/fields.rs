@@ -91,7 +91,7 @@ impl Fields {
         if let Some(field) = &self.key {
             match field.find(value)? {
                 Some(key) => {
-                    record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key))
+                    record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key));
                 }
                 None if record.key.is_some() || fixed.has_key => {}
                 None => return Err(field.missing(value, "-k")),

@@ -105,7 +105,7 @@ impl Merge {
                 self.advance(place, fetched.next_position().0, reached_ms);
             }
             ConsumerEvent::PositionReset { partition, to, .. } => {
-                self.advance(place_of(partition), *to, None)
+                self.advance(place_of(partition), *to, None);
             }
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 let place = place_of(partition);

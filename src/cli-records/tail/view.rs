@@ -130,7 +130,7 @@ impl View {
             let (token, rest) = json.split_at(length);
             match first {
                 b'"' if rest.trim_ascii_start().starts_with(b":") => {
-                    self.paint(BLUE, &escape_json(token), out)
+                    self.paint(BLUE, &escape_json(token), out);
                 }
                 b'"' => self.paint(GREEN, &escape_json(token), out),
                 b't' | b'f' | b'n' => self.paint(PURPLE, token, out),

@@ -54,15 +54,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut names = question.answer();
     // A name that looks like an option would be taken for one.
     names.retain(|name| {
-        name.starts_with(&question.typed)
-            && !name.contains(acts)
-            && !name.contains(['\t', '\n'])
-            && !(name.starts_with('-') && question.option.is_empty())
+        let is_like_option = name.starts_with('-') && question.option.is_empty();
+        let has_control = name.contains(acts) || name.contains(['\t', '\n']);
+        name.starts_with(&question.typed) && !has_control && !is_like_option
     });
     for name in &names {
         match args.shell {
             Shell::Bash => {
-                line.quote_for_bash(&name[question.typed.len()..]).map_or(Ok(()), |end| output.line(end))?
+                line.quote_for_bash(&name[question.typed.len()..]).map_or(Ok(()), |end| output.line(end))?;
             }
             Shell::Zsh => output.line(format_args!("{}{name}", question.option))?,
             _ => output.line(name)?,

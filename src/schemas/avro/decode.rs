@@ -254,7 +254,7 @@ impl<'a> Reader<'a> {
                 self.write(symbol);
             }
             Body::Fixed { size } => {
-                self.take(*size).and_then(|bytes| self.binary(&named.properties, bytes))?
+                self.take(*size).and_then(|bytes| self.binary(&named.properties, bytes))?;
             }
         }
         Ok(())

@@ -283,7 +283,7 @@ impl<'a> Comparison<'a> {
         match rule {
             Additional::Fitting(update) => self.covered((original, update), path, kinds[0], changes),
             Additional::Forbidden if *self.original.at(original).1 != Node::Nothing => {
-                changes.add(path, kinds[1])
+                changes.add(path, kinds[1]);
             }
             _ => {}
         }

@@ -94,7 +94,7 @@ impl State {
         match (Key::read(key), value.filter(|value| !value.is_empty())) {
             (None, _) => {}
             (Some(Key::Schema { subject, version }), Some(value)) => {
-                self.put(subject, version, value, timestamp_ms)
+                self.put(subject, version, value, timestamp_ms);
             }
             (Some(key), value) => {
                 if let Ok(value) = value.map(serde_json::from_slice::<Value>).transpose() {

@@ -166,7 +166,7 @@ impl<'a> DeadLetterWriter<'a> {
         match read {
             Err(failure) if failure.code != ErrorCode::CorruptMessage => return Err(failure),
             Err(failure) => {
-                warn!(partition = %self.slot.partition.id(), "dead letters have only headers: {failure}")
+                warn!(partition = %self.slot.partition.id(), "dead letters have only headers: {failure}");
             }
             Ok(()) => {}
         }

@@ -27,7 +27,7 @@ impl Capped {
     #[track_caller]
     fn never_grew_by(&self, cap_mib: usize) {
         let grown_mib = status_kib(self.pid, "VmHWM:").saturating_sub(self.start_kib) >> 10;
-        println!(
+        eprintln!(
             "{}: grew by {grown_mib} of {cap_mib} MiB",
             std::thread::current().name().unwrap_or_default()
         );

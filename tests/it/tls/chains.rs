@@ -82,7 +82,7 @@ async fn a_peer_may_be_an_authority_but_keeps_the_limits_of_its_extensions() {
         make("shop.example", Some(&root), |it| it.key_usages = vec![KeyUsagePurpose::KeyCertSign]);
     assert_refused(&[&signs_certificates], &root, "digitalSignature").await;
     let signs_code = make("shop.example", Some(&root), |it| {
-        it.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning]
+        it.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning];
     });
     assert_refused(&[&signs_code], &root, "extended key usage").await;
     let last = make("last", Some(&root), |it| it.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)));

@@ -67,7 +67,7 @@ impl Encoder<'_> {
                 Some(at) if *value == Json::Null && !self.takes_null(&layout.members[*at]) => {}
                 Some(at) => given.push((*at, key, value)),
                 None if key == UNKNOWN => {
-                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?
+                    unknown = unknown_fields(layout, value).map_err(|it| it.in_key(key))?;
                 }
                 None => {
                     return Err(
