@@ -188,13 +188,11 @@ fn tail_outlasts_its_broker() {
 #[test]
 fn the_last_records_of_kafkas_transactions_are_the_last_that_consume_prints() {
     let target = Target::dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean"));
-    // An open transaction holds later records back only if the search reaches it, which it does not for one record.
-    assert_eq!(words(&target, "open-transaction -n 1 -f %o"), "1");
-    for (topic, counts) in [("transactions", [1, 5, 100]), ("open-transaction", [2, 5, 100])] {
+    for topic in ["transactions", "open-transaction"] {
         for flags in [&["-f", "%o %a{transactional-bit} %x %s\\n"][..], &["--json", "--uncommitted"]] {
             let all = target.run(&[&["consume", topic, "-e", "-p", "0"], flags].concat()).well();
             let all: Vec<&str> = all.lines().collect();
-            for count in counts {
+            for count in [1, 2, 5, 100] {
                 let last = target
                     .run(&[&["tail", topic, "-e", "-p", "0", "-n", &count.to_string()], flags].concat())
                     .well();
