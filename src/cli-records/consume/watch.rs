@@ -161,7 +161,7 @@ async fn readable(inotify: Option<&AsyncFd<OwnedFd>>) {
     {
         return ready.clear_ready();
     }
-    std::future::pending().await;
+    std::future::pending::<()>().await;
 }
 
 #[cfg(test)]

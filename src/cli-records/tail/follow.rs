@@ -52,7 +52,7 @@ pub(super) fn run(
         let listed = async {
             // A clone waits, so that the listing stays unseen for the code below.
             if listings.clone().changed().await.is_err() {
-                std::future::pending().await;
+                std::future::pending::<()>().await;
             }
         };
         match follower.reader.next_or(&mut consumer, wake_at, listed)? {
