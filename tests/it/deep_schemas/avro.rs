@@ -106,12 +106,10 @@ fn wide_enums_records_and_unions_are_read_and_compared() {
         joined(200_000, ",", |n| format!(r#""S{n}""#))
     );
     let fields = record("R", &joined(50_000, ",", |n| format!(r#"{{"name":"f{n}","type":"int"}}"#)));
-    for text in [symbols, fields, chain(1_000, 0)] {
+    for text in [symbols, fields, chain(50_000, 0)] {
         let schema = read(Kind::Avro, &text).unwrap();
         assert_eq!(differences(&schema, &schema), [""; 0]);
     }
-    let union = read(Kind::Avro, &chain(50_000, 0)).unwrap();
-    assert!(differences(&union, &union)[0].contains("limit of 5000000 pairs"));
 }
 
 #[test]

@@ -192,17 +192,19 @@ fn responses_say_where_and_since_when_a_schema_is() {
 
 #[test]
 fn a_descriptor_is_registered_anew_if_an_earlier_text_has_other_message_indexes() {
-    let (map, paid) = ("map<string, string> tags = 1;", "message Paid { string by = 1; }");
-    for (parts, id) in [([map, paid], 2), ([paid, map], 1)] {
-        let source = format!("syntax = \"proto3\"; message Order {{ {} }}", parts.concat());
+    let source = r#"syntax = "proto3"; message Order { map<string, string> tags = 1; message Paid { string by = 1; } }"#;
+    // The map's entry comes before and after Paid.
+    let entry_first = "CgdvLnByb3RvImgKBU9yZGVyEh4KBHRhZ3MYASADKAsyEC5PcmRlci5UYWdzRW50cnkaKwoJVGFnc0VudHJ5EgsKA2tleRgB\
+        IAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaEgoEUGFpZBIKCgJieRgBIAEoCWIGcHJvdG8z";
+    let entry_last = crate::protobuf::Document::parse(source, &[]).unwrap().serialized();
+    for (descriptor, id) in [(entry_first, 2), (entry_last.as_str(), 1)] {
         let mut registry = Registry::default();
         let value = json!({ "id": 1, "schemaType": "PROTOBUF", "schema": source }).to_string();
         registry.apply(br#"{"keytype":"SCHEMA","subject":"a","version":1}"#, Some(value.as_bytes()));
-        let descriptor = crate::protobuf::Document::parse(&source, &[]).unwrap().serialized();
         let body = json!({ "schemaType": "PROTOBUF", "schema": descriptor });
         assert_eq!(registry.must("POST /subjects/a", &body)["id"], 1);
         for path in ["POST /subjects/a/versions", "POST /subjects/a/versions", "POST /subjects/a"] {
-            assert_eq!(registry.must(path, &body)["id"], id, "{source}");
+            assert_eq!(registry.must(path, &body)["id"], id, "{descriptor}");
         }
         assert_eq!(registry.get(&format!("/schemas/ids/{id}")).1["legacy"] == true, id == 1);
     }
