@@ -60,7 +60,11 @@ impl Coordinator {
     /// The answer, if it comes at once.
     fn ask(&mut self, version: i16, request: Request) -> Option<Response> {
         self.now_ms += 1;
-        let client = Client { id: "consumer-group-1".into(), host: "/127.0.0.1".into(), ..Client::default() };
+        let client = Client {
+            id: "consumer-group-1".into(),
+            host: "/127.0.0.1".into(),
+            authorization: klamm_metadata::Authorization::ALL,
+        };
         self.token += 1;
         let asked = ClientRequest { token: Token(self.token), client, version, request };
         let answered = self.call(|shard, around| shard.handle(around, asked).responses);

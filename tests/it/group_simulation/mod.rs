@@ -179,7 +179,11 @@ impl World {
         self.next_token += 1;
         let token = Token(self.next_token);
         self.asked.insert(token, number);
-        let client = Client { id: Str::from("sim"), host: Str::from("/127.0.0.1"), ..Client::default() };
+        let client = Client {
+            id: Str::from("sim"),
+            host: Str::from("/127.0.0.1"),
+            authorization: klamm_metadata::Authorization::ALL,
+        };
         let asked = ClientRequest { token, client, version, request };
         let effects = self.call(|shard, around| shard.handle(around, asked));
         self.see_to(effects);

@@ -190,7 +190,9 @@ impl World {
     ) {
         let token = Token(self.draw());
         self.coordinators.waiting.insert(token.0, Box::new(hear));
-        let asked = group::ClientRequest { token, client: group::Client::default(), version, request };
+        let client =
+            group::Client { authorization: klamm_metadata::Authorization::ALL, ..Default::default() };
+        let asked = group::ClientRequest { token, client, version, request };
         self.step_groups(|shard, around| shard.handle(around, asked));
     }
 
