@@ -1883,7 +1883,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --grep --where --unbuffered --uncommitted --control-records --skip-damaged --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-g -p -o -e -c -f -D -K -Z -u -b -d -F -X -h --group --commit --partitions --offset --exit --count --tail --idle --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --grep --where --unbuffered --uncommitted --control-records --skip-damaged --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2021,7 +2021,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --schemas --schemas-user --union-branches --legacy-encoding --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2095,7 +2095,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-a -A -p -f -D -K -Z -b -d -F -X -h --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3907,7 +3907,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --partitions --exit --count --idle --window --color --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -e -c -f -D -K -Z -b -d -F -X -h --lines --since --partitions --exit --count --idle --window --color --format --delimiter --key-delimiter --null --json --json-values --raw --union-branches --legacy-encoding --no-schemas --grep --where --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

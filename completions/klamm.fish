@@ -60,7 +60,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l listen -d 'Address
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l advertise -d 'Address that clients connect to, if it differs from --listen' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l node -d 'Id of the node; an existing directory keeps its id [default: 1]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l quorum -d 'Voters of the controller quorum. If this node is one of them, its entry is its controller listener' -r
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tls -d 'Enable TLS on all listeners, with certificates that klamm generates once. DIR stores them and the client properties files [default: the first log directory]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tls -d 'Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files. Listeners from --config or --set keep their protocol [default: the first log directory]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l user -d 'Require SASL/SCRAM authentication, and create this super user; repeat for several. SOURCE supplies the password: file:PATH, env:VARIABLE or - (standard input) [default: a generated password]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-log -d 'Log each denied request as JSON, to a line of FILE or a record of a topic in this cluster' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l metrics -d 'Serve Prometheus metrics at http://HOST:PORT/metrics, and /health and /ready; port 0 chooses a free port' -r
@@ -148,6 +148,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l json-values -d '
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Also print control records (transaction markers)'
@@ -182,6 +183,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Lik
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Also print records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s p -l partitions -d 'Search these partitions: 0,2-4' -r
@@ -210,6 +212,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -l json-values -d 'Like
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters and invalid UTF-8 on a terminal. Pipes and files always receive the exact bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l uncommitted -d 'Also consider records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
@@ -272,6 +275,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Pri
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch, at which \'klamm verify --repair\' would continue'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l deep-iteration -d 'Show the records in each batch'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l print-data-log -d 'Show records with their keys and values'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l skip-record-metadata -d 'Show only the keys and values of records, and omit control records'
