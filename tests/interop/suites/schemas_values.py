@@ -110,11 +110,11 @@ def output_of(*command: Any) -> str:
 def cases(world: World, book: Book) -> None:
     drivers, target = HERE / "drivers/schemas", PEERS_HOME / "apache-avro"
     installed = output_of(HERE / "peers/clients", "schemas")
-    output_of("cargo", "build", "--locked", "--manifest-path", drivers / "apache-avro/Cargo.toml", "--target-dir", target)
+    output_of("cargo", "build", "--locked", "--examples", "--manifest-path", drivers / "apache-avro/Cargo.toml", "--target-dir", target)
     bootstrap = world.shared().bootstrap
     registry = start(world, "values", "-b", bootstrap)
     python = world.once("values by confluent-kafka", lambda: Driver([f"{installed}/python/bin/python", drivers / "values.py", registry.url]))
-    rust = world.once("values by apache-avro", lambda: Driver([target / "debug/apache-avro-driver"]))
+    rust = world.once("values by apache-avro", lambda: Driver([target / "debug/examples/apache-avro-driver"]))
     peers = Peers(bootstrap, registry, python, rust)
     first = int(os.environ.get("KLAMM_SEED") or (world.sample or Random()).randrange(1 << 32))
     for seed in range(first, first + (SAMPLED_SCHEMAS if world.sample else SCHEMAS)):
