@@ -162,7 +162,7 @@ mod tests {
             assert_eq!(decide(&entries, None, question), (allowed, reason.to_owned()), "{question}");
         }
         let (allowed, reason) = decide(&entries, None, "read group:g");
-        assert!(!allowed && reason.contains("allow.everyone.if.no.acl.found"), "{reason}");
+        assert!(!allowed && reason.contains("the resource has no ACL"), "{reason}");
     }
 
     #[test]

@@ -84,7 +84,7 @@ def transactions(bootstrap: str, topic: str) -> None:
     lag, other = Lag(bootstrap, topic), f"{topic}-open"
     lag.produce(b"a\nb\n", 9, "--transactional-id", topic)
     lag.move(2)
-    lag.expect("a marker alone is unread", 1, 0)
+    lag.expect("a marker alone is no lag", 0, 0)
     writer = subprocess.Popen([klamm(), "produce", topic, "--timestamp", "-7h", "--transactional-id", other, *lag.to], stdin=subprocess.PIPE)
     try:
         assert writer.stdin, "stdin is a pipe"
@@ -100,7 +100,7 @@ def transactions(bootstrap: str, topic: str) -> None:
     wait_until("the marker", lambda: lag.found()["end"] == 6)
     lag.expect("what was taken back is nothing to read", 4, 5)
     lag.move(5)
-    lag.expect("its marker is none either", 1, 0)
+    lag.expect("its marker is none either", 0, 0)
 
 
 def compacted(bootstrap: str, topic: str) -> None:

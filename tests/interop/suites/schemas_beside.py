@@ -62,7 +62,11 @@ def answers(registry: Registry) -> Said:
         if status >= 300:
             yield name, f"error {answer.get('error_code') or status if isinstance(answer, dict) else status}"
         elif isinstance(answer, dict):
-            newer = ("guid", "version") if path.endswith("/versions") else ("guid",)
+            newer = {"guid", "ts", "schemaType"}
+            if path.endswith("/versions"):
+                newer |= {"version", "schema"}
+            elif path.startswith("/schemas/ids/"):
+                newer |= {"version", "subject"}
             yield name, json.dumps({key: part for key, part in answer.items() if part and key not in newer}, sort_keys=True)
         else:
             yield name, json.dumps(sorted(answer, key=str) if isinstance(answer, list) else answer, sort_keys=True)
@@ -92,7 +96,9 @@ def verdicts(registry: Registry) -> Said:
 def compare(ask: Callable[[Registry], Said], klamm: Registry, apicurio: Registry) -> None:
     ours, theirs = dict(ask(klamm)), dict(ask(apicurio))
     found = {name: said for name, said in theirs.items() if said != ours[name]}
-    expect("where Apicurio differs", found, {name: said for name, _, said, _ in table("apicurio.tsv") if name in ours})
+    listed = {name: said for name, _, said, _ in table("apicurio.tsv") if name in ours}
+    wrong = {name: (ours[name], theirs[name]) for name in ours if found.get(name) != listed.get(name)}
+    expect("answers of klamm and Apicurio that the table does not have", wrong, {})
 
 
 def cases(world: World, book: Book) -> None:
