@@ -140,7 +140,7 @@ pub struct Verdict {
     pub has_expected_types: bool,
 }
 
-fn truth(value: Val) -> Option<()> {
+fn truth(value: &Val) -> Option<()> {
     (!matches!(value, Val::Null | Val::Bool(false))).then_some(())
 }
 
@@ -242,7 +242,7 @@ impl Query {
         &self,
         (json, scanned): (&[u8], Option<&(&FastPath, Members<'_>)>),
         variables: impl Fn() -> [Val; 5] + Sync,
-        finish: fn(Val) -> Option<T>,
+        finish: fn(&Val) -> Option<T>,
     ) -> Result<(Option<T>, bool), QueryError> {
         within_budget(json.len(), |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
@@ -253,7 +253,7 @@ impl Query {
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
             let first = self.filter.id.run((context, value)).map(unwrap_valr).next();
             let has_expected_types = !mixes_types.get() && !matches!(first, Some(Err(_)));
-            Ok((first.and_then(Result::ok).and_then(finish), has_expected_types))
+            Ok((first.and_then(Result::ok).as_ref().and_then(finish), has_expected_types))
         })
     }
 
@@ -286,7 +286,7 @@ impl Query {
         {
             return Ok(text.map(<[u8]>::to_vec));
         }
-        let print = |first| match first {
+        let print = |first: &Val| match first {
             Val::Null => None,
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
             other => Some(other.to_string().into_bytes()),

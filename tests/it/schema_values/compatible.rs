@@ -159,10 +159,13 @@ fn value(random: &mut Random, depth: usize) -> Value {
     match random.below(if depth == 0 { 1 } else { 4 }) {
         0 | 1 => leaves[random.below(leaves.len())].clone(),
         2 => (0..random.below(4)).map(|_| value(random, depth - 1)).collect(),
-        _ => NAMES
-            .iter()
-            .filter_map(|name| random.one_in(2).then(|| (*name, value(random, depth - 1))))
-            .collect(),
+        _ => {
+            let member = |name: &&'static str| match random.one_in(2) {
+                true => Some((*name, value(random, depth - 1))),
+                false => None,
+            };
+            NAMES.iter().filter_map(member).collect()
+        }
     }
 }
 
