@@ -34,7 +34,7 @@ fn write_seeds() {
 }
 
 fuzz_target!(init: write_seeds(), |data: &[u8]| {
-    let Some(Ok(samples)) = data.get(1..).map(|body| otlp::samples(body, BYTES_MAX)) else { return };
+    let Some(Ok(samples)) = data.get(1..).map(|body| otlp::samples(body, BYTES_MAX, |_| true)) else { return };
     assert!(samples.keys().map(otlp::Series::size_bytes).sum::<usize>() <= BYTES_MAX);
     for (series, sample) in &samples {
         let labels: Vec<_> = series.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();

@@ -48,7 +48,7 @@ fuzz_target!(init: klamm_fuzz::write_texts("registry", &SEEDS), |data: &[u8]| {
     for line in text.lines() {
         let (first, rest) = line.split_once(' ').unwrap_or((line, ""));
         let Some(method) = Method::of_name(first) else {
-            state.apply(first.as_bytes(), Some(rest.as_bytes()));
+            state.apply(first.as_bytes(), Some(rest.as_bytes()), 0);
             continue;
         };
         let (target, body) = rest.split_once(' ').unwrap_or((rest, ""));
@@ -57,7 +57,7 @@ fuzz_target!(init: klamm_fuzz::write_texts("registry", &SEEDS), |data: &[u8]| {
         let Ok(decision) = state.answer(&request) else { continue };
         assert!(decision.records.is_empty() || request.is_writing(), "a request that only needs to read writes");
         for record in decision.records {
-            state.apply(&record.key.bytes(), record.value.map(|value| value.to_string()).as_deref().map(str::as_bytes));
+            state.apply(&record.key.bytes(), record.value.map(|value| value.to_string()).as_deref().map(str::as_bytes), 0);
         }
     }
 });
