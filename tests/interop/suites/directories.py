@@ -4,7 +4,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from harness import CODECS, KAFKA, ROOT, KafkaBroker, KlammBroker, Mismatch, expect, expect_in, free_ports, klamm_out, run_klamm
+from harness import CODECS, KAFKA, ROOT, KafkaBroker, KlammBroker, Mismatch, expect, expect_in, free_ports, klamm_out, run_klamm, wait_until
 from harness import klamm as program
 from suites.clients import fingerprint, record, records_for
 
@@ -127,6 +127,8 @@ def fill(world, kafka):
     tools.out("configs", *at, "--alter", "--entity-type", "clients", "--entity-name", "app", "--add-config", "producer_byte_rate=1048576")
     for number in range(3):
         tools.out("topics", *at, "--create", "--topic", f"filler-{number}", "--partitions", "20")
+    # The broker learns of a topic after the controller has responded.
+    wait_until("the last topic", lambda: "filler-2" in tools.out("topics", *at, "--list").split())
 
 
 def keyed():
