@@ -1,0 +1,1 @@
+//! The commands that copy logs with their offsets: `backup`, `restore` and `mirror`.
