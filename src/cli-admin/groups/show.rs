@@ -2,7 +2,7 @@
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
-use klamm_cli_base::groups::view::{GroupListing, GroupView, MemberView};
+use klamm_cli_base::groups::view::{GroupListing, GroupView, MemberView, Tasks};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::format_partitions;
 
@@ -54,6 +54,8 @@ pub(super) struct ListArgs {
 For a share group, the output includes the in-flight records: which member has acquired each, when its lock expires and \
 its delivery count, and the number of delayed records. Only klamm brokers report these, and only while the group has \
 members. A log directory (-d) has the delivery counts but no locks.
+
+For a streams group, it includes each member's process and its active and standby tasks.
 
 Examples:
   klamm groups describe billing
@@ -203,6 +205,7 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
             }
             output.line(headline(view))?;
             output.table(&member_table(std::slice::from_ref(view)))?;
+            output.table(&task_table(view))?;
             output.table(&progress_table(&progress, false))?;
             in_flight::print(view, &unfinished, output)?;
         }
@@ -261,6 +264,29 @@ fn member_table(views: &[GroupView]) -> Table {
         for member in &view.members {
             table.row(member_row(&view.group, member));
         }
+    }
+    table
+}
+
+/// The tasks of a streams group, named as Kafka Streams names them: `SUBTOPOLOGY_PARTITION`.
+fn task_table(view: &GroupView) -> Table {
+    let names = |tasks: &Tasks| {
+        let of = |(id, numbers): (&String, &Vec<i32>)| {
+            numbers.iter().map(|number| format!("{id}_{number}")).collect::<Vec<_>>()
+        };
+        tasks.iter().flat_map(of).collect::<Vec<_>>().join(",")
+    };
+    let mut table = Table::new(["MEMBER", "PROCESS", "ENDPOINT", "ACTIVE", "STANDBY", "WARMUP"]);
+    for member in &view.members {
+        let Some(streams) = &member.streams else { continue };
+        table.row([
+            member.member.clone(),
+            streams.process.clone(),
+            streams.endpoint.clone().unwrap_or_default(),
+            names(&streams.active_tasks),
+            names(&streams.standby_tasks),
+            names(&streams.warmup_tasks),
+        ]);
     }
     table
 }

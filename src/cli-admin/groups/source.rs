@@ -74,7 +74,7 @@ impl Source {
         }
     }
 
-    /// The `named` groups, or else all consumer and share groups.
+    /// The `named` groups, or else all consumer, share and streams groups.
     pub(super) async fn names(&self, named: &[String], output: &mut Output) -> (Vec<String>, bool) {
         if !named.is_empty() {
             let mut seen = BTreeSet::new();
@@ -84,9 +84,10 @@ impl Source {
         let (listed, failed) = self.list(output).await;
         let ours = listed
             .into_iter()
-            .filter(|group| matches!(group.kind.as_str(), "classic" | "consumer" | "share"));
+            .filter(|group| matches!(group.kind.as_str(), "classic" | "consumer" | "share" | "streams"));
         // Kafka Connect workers and similar clients also form groups, but commit no offsets in them.
-        let ours = ours.filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer" | "share"));
+        let ours = ours
+            .filter(|group| matches!(group.protocol_type.as_str(), "" | "consumer" | "share" | "streams"));
         (ours.map(|group| group.group).collect(), failed)
     }
 

@@ -16,6 +16,7 @@ use klamm_protocol::messages::share_group_describe_response as share;
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
+use super::streams;
 use super::view::{GroupListing, GroupView, MemberView};
 
 /// Lists the groups of all brokers. Also returns the errors of brokers that could not be queried.
@@ -107,6 +108,10 @@ pub async fn describe(cluster: &Cluster, name: &str) -> Result<Option<GroupView>
             Err(error) if is_other_type(&error) => {}
             outcome => return outcome.map(Some),
         }
+        match streams::describe(&group).await {
+            Err(error) if is_other_type(&error) => {}
+            outcome => return outcome.map(Some),
+        }
     }
     classic
 }
@@ -159,6 +164,7 @@ fn consumer_member(member: &consumer::Member) -> MemberView {
         regex: member.subscribed_topic_regex.as_deref().filter(|regex| !regex.is_empty()).map(str::to_owned),
         target: (assignment != target).then_some(target),
         assignment,
+        streams: None,
     }
 }
 
@@ -247,11 +253,11 @@ fn classic_member(protocol_type: &str, member: &classic::DescribedGroupMember) -
     view
 }
 
-fn about(group: &Group) -> String {
+pub(super) fn about(group: &Group) -> String {
     format!("group {}", group.id())
 }
 
-fn missing_from_response(group: &Group) -> ClientError {
+pub(super) fn missing_from_response(group: &Group) -> ClientError {
     let message = Some("missing from the coordinator's response".to_owned());
     BrokerError { code: ErrorCode::UnknownServerError, about: about(group), message }.into()
 }

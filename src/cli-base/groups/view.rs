@@ -54,6 +54,23 @@ pub struct MemberView {
     /// The target assignment, if the member has not yet reached it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<BTreeMap<String, Vec<i32>>>,
+    /// In a streams group, where `assignment` has the partitions that the active tasks read.
+    #[serde(flatten)]
+    pub streams: Option<StreamsMember>,
+}
+
+/// Partition numbers by subtopology id.
+pub type Tasks = BTreeMap<String, Vec<i32>>;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct StreamsMember {
+    /// The threads of one instance of the application share this id.
+    pub process: String,
+    /// The instance's `application.server`.
+    pub endpoint: Option<String>,
+    pub active_tasks: Tasks,
+    pub standby_tasks: Tasks,
+    pub warmup_tasks: Tasks,
 }
 
 /// A group's position in one partition.

@@ -440,8 +440,8 @@ impl Model {
             group.coordinator = Some(coordinator);
             let kind = one.group_type.to_ascii_lowercase();
             // Kafka Connect workers and similar clients also form groups, but commit no offsets in them.
-            group.has_offsets = matches!(kind.as_str(), "" | "classic" | "consumer")
-                && matches!(&*one.protocol_type, "" | "consumer");
+            group.has_offsets = matches!(kind.as_str(), "" | "classic" | "consumer" | "streams")
+                && matches!(&*one.protocol_type, "" | "consumer" | "streams");
             group.is_share = kind == "share";
             groups.insert(one.group_id.to_string(), group);
         }

@@ -9,6 +9,7 @@ use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
+use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
@@ -205,7 +206,14 @@ async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Re
             });
             Ok(count.collect())
         }
-        // Streams groups need a different API.
+        "streams" => {
+            let request = StreamsGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
+            let groups = connection.call(&request).await?.groups;
+            let count = groups.iter().map(|group| {
+                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
+            });
+            Ok(count.collect())
+        }
         _ => Ok(Vec::new()),
     }
 }

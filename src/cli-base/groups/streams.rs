@@ -1,0 +1,88 @@
+//! Describes streams groups, whose members are assigned tasks instead of partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_client::{BrokerError, ClientError, Group};
+use klamm_protocol::Str;
+use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
+use klamm_protocol::messages::streams_group_describe_response::{Member, TaskIds};
+
+use super::requests::{about, missing_from_response};
+use super::view::{GroupView, MemberView, StreamsMember, Tasks};
+
+/// The source and repartition topics that each subtopology reads.
+#[derive(Debug, Default)]
+pub(super) struct Inputs(BTreeMap<String, Vec<String>>);
+
+impl Inputs {
+    pub(super) fn add<'a>(&mut self, subtopology: &str, topics: impl Iterator<Item = &'a Str>) {
+        self.0.insert(subtopology.to_owned(), topics.map(ToString::to_string).collect());
+    }
+
+    pub(super) fn topics(&self) -> Vec<String> {
+        self.0.values().flatten().cloned().collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// The partitions that these tasks read: task `0_3` reads partition 3 of each input of subtopology 0.
+    pub(super) fn partitions_of(&self, tasks: &Tasks) -> BTreeMap<String, Vec<i32>> {
+        let mut partitions = BTreeMap::new();
+        for (subtopology, numbers) in tasks.iter().filter(|(_, numbers)| !numbers.is_empty()) {
+            for topic in self.0.get(subtopology).into_iter().flatten() {
+                partitions.insert(topic.clone(), numbers.clone());
+            }
+        }
+        partitions
+    }
+}
+
+pub(super) async fn describe(group: &Group) -> Result<GroupView, ClientError> {
+    let request =
+        |_| StreamsGroupDescribeRequest { group_ids: vec![group.id().into()], ..Default::default() };
+    let response =
+        group.call(request, i16::MAX, |all| all.groups.first().map_or(0, |one| one.error_code)).await?;
+    let found = response.groups.first().ok_or_else(|| missing_from_response(group))?;
+    BrokerError::check(found.error_code, || about(group), found.error_message.as_deref())?;
+    let mut inputs = Inputs::default();
+    for one in found.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten()) {
+        let repartitioned = one.repartition_source_topics.iter().map(|topic| &topic.name);
+        inputs.add(&one.subtopology_id, one.source_topics.iter().chain(repartitioned));
+    }
+    Ok(GroupView {
+        group: group.id().to_owned(),
+        kind: "streams",
+        state: found.group_state.to_string(),
+        assignor: found.assignor_name.as_deref().unwrap_or_default().to_owned(),
+        coordinator: Some(group.coordinator().await?.0),
+        epoch: Some(found.group_epoch),
+        assignment_epoch: Some(found.assignment_epoch),
+        members: found.members.iter().map(|member| member_view(member, &inputs)).collect(),
+    })
+}
+
+fn member_view(member: &Member, inputs: &Inputs) -> MemberView {
+    let tasks = |ids: &[TaskIds]| -> Tasks {
+        ids.iter().map(|ids| (ids.subtopology_id.to_string(), ids.partitions.clone())).collect()
+    };
+    let streams = StreamsMember {
+        process: member.process_id.to_string(),
+        endpoint: member.user_endpoint.as_ref().map(|at| format!("{}:{}", at.host, at.port)),
+        active_tasks: tasks(&member.assignment.active_tasks),
+        standby_tasks: tasks(&member.assignment.standby_tasks),
+        warmup_tasks: tasks(&member.assignment.warmup_tasks),
+    };
+    let assignment = inputs.partitions_of(&streams.active_tasks);
+    let target = inputs.partitions_of(&tasks(&member.target_assignment.active_tasks));
+    MemberView {
+        member: member.member_id.to_string(),
+        instance: member.instance_id.as_ref().map(ToString::to_string),
+        client: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        rack: member.rack_id.as_ref().map(ToString::to_string),
+        epoch: Some(member.member_epoch),
+        topics: inputs.topics(),
+        target: (assignment != target).then_some(target),
+        assignment,
+        streams: Some(streams),
+        ..Default::default()
+    }
+}
