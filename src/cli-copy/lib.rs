@@ -1,1 +1,3 @@
 //! The commands that copy logs with their offsets: `backup`, `restore` and `mirror`.
+
+pub mod copier;

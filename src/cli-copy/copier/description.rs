@@ -1,0 +1,219 @@
+//! What a source holds besides its records. A backup stores this as JSON, so fields may be added but not renamed.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use klamm_types::{TopicName, TopicPartition, Uuid};
+use serde::{Deserialize, Serialize};
+
+use super::text;
+
+/// The selected part of a source. Groups are read before end offsets, so no group is ahead of its partition.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Description {
+    pub cluster_id: Option<String>,
+    /// When the reading began. Every record that was acknowledged by then is below its partition's end.
+    pub time_ms: i64,
+    /// Sorted by name.
+    pub topics: Vec<Topic>,
+    /// Sorted by name. Only groups with offsets in `topics`, and only those offsets.
+    pub groups: Vec<Group>,
+    /// `None` if they could not be read. Empty if the source has no authorizer.
+    pub acls: Option<Vec<Acl>>,
+    /// `None` if they could not be read.
+    pub quotas: Option<Vec<Quota>>,
+    /// What could not be read.
+    pub omissions: Vec<Omission>,
+}
+
+impl Description {
+    #[must_use]
+    pub fn topic(&self, name: &str) -> Option<&Topic> {
+        let at = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
+        self.topics.get(at)
+    }
+
+    #[must_use]
+    pub fn bounds(&self, partition: &TopicPartition) -> Option<Bounds> {
+        let topic = self.topic(partition.topic.as_str())?;
+        *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    #[serde(with = "text::topic_name")]
+    pub name: TopicName,
+    /// `None` before Kafka 2.8. The target then draws an ID and remembers it.
+    #[serde(with = "text::topic_id")]
+    pub id: Option<Uuid>,
+    pub replication_factor: i16,
+    /// By partition number. `None` while a partition has no leader.
+    pub partitions: Vec<Option<Bounds>>,
+    /// The partitions' current leader epochs, or -1. Clients of the source may remember them, so a copy that takes over
+    /// needs higher ones.
+    #[serde(default)]
+    pub leader_epochs: Vec<i32>,
+    /// The topic's own settings. `None` if they could not be read; a target then keeps those that it has.
+    pub settings: Option<BTreeMap<String, String>>,
+    /// The settings that decide which records are kept or accepted, if the topic takes them from its brokers'
+    /// configuration and not from Kafka's defaults.
+    #[serde(default)]
+    pub inherited_settings: BTreeMap<String, String>,
+}
+
+/// Settings that describe the source's brokers and replicas, not the topic.
+const LOCAL_SETTINGS: [&str; 4] = [
+    "follower.replication.throttled.replicas",
+    "leader.replication.throttled.replicas",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+];
+const LOCAL_SETTING_PREFIXES: [&str; 2] = ["remote.", "local.retention."];
+
+impl Topic {
+    pub fn topic_partitions(&self) -> impl Iterator<Item = (TopicPartition, Option<Bounds>)> {
+        (0..)
+            .zip(&self.partitions)
+            .map(|(number, bounds)| (TopicPartition::new(self.name.clone(), number), *bounds))
+    }
+
+    /// The topic's own value, or else the inherited one. `None` stands for Kafka's default.
+    #[must_use]
+    pub fn setting(&self, key: &str) -> Option<&str> {
+        let own = self.settings.as_ref().and_then(|settings| settings.get(key));
+        own.or_else(|| self.inherited_settings.get(key)).map(String::as_str)
+    }
+
+    /// The settings that make a topic in another cluster behave like this one, if they could be read.
+    #[must_use]
+    pub fn portable_settings(&self) -> Option<BTreeMap<String, String>> {
+        let is_local = |key: &str| {
+            LOCAL_SETTINGS.contains(&key)
+                || LOCAL_SETTING_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+        };
+        let all = self.inherited_settings.iter().chain(self.settings.as_ref()?);
+        Some(all.filter(|(key, _)| !is_local(key)).map(|(key, value)| (key.clone(), value.clone())).collect())
+    }
+}
+
+/// The offsets of a partition that can be read.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bounds {
+    /// The log start offset.
+    pub start: i64,
+    /// The high watermark, or the offset at which a restore ends.
+    pub end: i64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    pub name: String,
+    pub kind: GroupKind,
+    /// Sorted by topic and partition.
+    pub offsets: Vec<GroupOffset>,
+    /// The group's own settings, such as `share.auto.offset.reset`.
+    #[serde(default)]
+    pub settings: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupKind {
+    /// With the classic or the consumer protocol, or without members.
+    Consumer,
+    /// Its offsets are committed like a consumer group's.
+    Streams,
+    /// Its offsets are share-partition start offsets.
+    Share,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupOffset {
+    #[serde(with = "text::topic_name")]
+    pub topic: TopicName,
+    pub partition: i32,
+    pub offset: i64,
+    pub leader_epoch: Option<i32>,
+    pub metadata: String,
+}
+
+impl GroupOffset {
+    #[must_use]
+    pub fn topic_partition(&self) -> TopicPartition {
+        TopicPartition::new(self.topic.clone(), self.partition)
+    }
+}
+
+/// An ACL binding, with the codes of Kafka's protocol.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Acl {
+    pub resource_type: i8,
+    pub resource_name: String,
+    pub pattern_type: i8,
+    pub principal: String,
+    pub host: String,
+    pub operation: i8,
+    pub permission_type: i8,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Quota {
+    /// Names by entity type (`user`, `client-id`, `ip`). `None` is the default entity.
+    pub entity: BTreeMap<String, Option<String>>,
+    pub values: BTreeMap<String, f64>,
+}
+
+/// Something that could not be read from the source or applied to the target.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Omission {
+    pub kind: OmissionKind,
+    /// Empty if all of this kind are meant.
+    pub name: String,
+    pub reason: String,
+    /// Whether the command fails because of it. What no client can read, such as a password, is only listed.
+    pub is_failure: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OmissionKind {
+    Topic,
+    Setting,
+    Group,
+    Acl,
+    Quota,
+    User,
+    /// Tombstones and transaction markers that the source may have removed before they were copied.
+    Tombstones,
+}
+
+impl Omission {
+    pub fn warning(kind: OmissionKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
+        Self { kind, name: name.to_string(), reason: reason.to_string(), is_failure: false }
+    }
+
+    pub fn failure(kind: OmissionKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
+        Self { is_failure: true, ..Self::warning(kind, name, reason) }
+    }
+}
+
+impl fmt::Display for Omission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let noun = match self.kind {
+            OmissionKind::Topic => "topic",
+            OmissionKind::Setting => "setting",
+            OmissionKind::Group => "group",
+            OmissionKind::Acl => "ACL",
+            OmissionKind::Quota => "quota",
+            OmissionKind::User => "user",
+            OmissionKind::Tombstones => {
+                return write!(f, "tombstones of {} may be missing: {}", self.name, self.reason);
+            }
+        };
+        match self.name.as_str() {
+            "" => write!(f, "{noun}s are not copied: {}", self.reason),
+            name => write!(f, "{noun} {name} is not copied: {}", self.reason),
+        }
+    }
+}

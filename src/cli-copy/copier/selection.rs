@@ -1,0 +1,73 @@
+//! Which topics are copied.
+
+use klamm_types::TopicName;
+
+/// The schema registry's log. Records that name a schema cannot be read without it.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
+/// Declare it after other positional arguments.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub struct Selection {
+    /// Topics to copy, in which * matches any text; _schemas is always added [default: all that do not begin with __]
+    #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
+    pub topics: Vec<String>,
+
+    /// Leave out these topics, in which * matches any text
+    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
+    pub exclude: Vec<String>,
+}
+
+fn parse_pattern(text: &str) -> Result<String, String> {
+    let name = TopicName::new(&text.replace('*', "x")).map_err(|error| error.to_string())?;
+    match name.is_internal() {
+        true => Err("a coordinator's topic cannot be copied; group offsets are copied without it".to_owned()),
+        false => Ok(text.to_owned()),
+    }
+}
+
+impl Selection {
+    #[must_use]
+    pub fn includes(&self, topic: &TopicName) -> bool {
+        let name = topic.as_str();
+        let is_reserved = name.starts_with("__");
+        let selects =
+            |pattern: &String| matches(pattern, name) && (!is_reserved || pattern.starts_with("__"));
+        let is_wanted = match self.topics.as_slice() {
+            [] => !is_reserved,
+            patterns => name == SCHEMAS_TOPIC || patterns.iter().any(selects),
+        };
+        is_wanted && !topic.is_internal() && !self.exclude.iter().any(|pattern| matches(pattern, name))
+    }
+
+    /// The topics that were given by their whole names, and so have to exist.
+    pub fn named(&self) -> impl Iterator<Item = TopicName> {
+        self.topics.iter().filter_map(|name| TopicName::new(name).ok()).filter(|name| self.includes(name))
+    }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    let Some((before, last)) = pattern.rsplit_once('*') else { return pattern == name };
+    let mut parts = before.split('*');
+    let rest = parts.next().and_then(|first| name.strip_prefix(first)?.strip_suffix(last));
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(topics: &[&str], exclude: &[&str]) -> Vec<&'static str> {
+        let owned = |all: &[&str]| all.iter().map(|&text| text.to_owned()).collect();
+        let selection = Selection { topics: owned(topics), exclude: owned(exclude) };
+        let all = ["__consumer_offsets", "__own", "_schemas", "a", "aba", "orders.eu"];
+        all.into_iter().filter(|name| selection.includes(&TopicName::new(name).unwrap())).collect()
+    }
+
+    #[test]
+    fn patterns_select_topics_and_schemas_come_along() {
+        assert_eq!(selected(&[], &[]), ["_schemas", "a", "aba", "orders.eu"]);
+        assert_eq!(selected(&["*"], &["a*"]), ["_schemas", "orders.eu"]);
+        assert_eq!(selected(&["a*a", "o*.*u"], &["_schemas"]), ["aba", "orders.eu"]);
+        assert_eq!(selected(&["__*"], &[]), ["__own", "_schemas"]);
+    }
+}

@@ -1,0 +1,77 @@
+//! The end that is read: a cluster or a log directory.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use klamm_types::{Boxed, TopicPartition, Uuid};
+
+use super::{Bounds, Description, Fault};
+
+/// A source keeps no positions. It selects and renames topics itself: the copier and the target see only the result.
+///
+/// Reads run as tasks on the runtime's workers, so file I/O belongs in `spawn_blocking`.
+pub trait Source: Send + Sync + 'static {
+    /// Called once, or once a round when following. An error ends the copy unless [`Fault::is_transient`].
+    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>>;
+
+    /// Partitions with the same route are read in one call, and different routes at the same time. A cluster's routes
+    /// are its leaders.
+    fn route(&self, _partition: &TopicPartition) -> i32 {
+        0
+    }
+
+    /// Returns one result for each cursor, in their order. Earlier cursors are served first; those for which
+    /// [`ReadLimits::bytes_max`] leaves no room get no bytes.
+    fn read<'a>(
+        &'a self,
+        route: i32,
+        cursors: &'a [Cursor],
+        limits: ReadLimits,
+    ) -> Boxed<'a, Vec<Result<Read, Fault>>>;
+}
+
+/// Where to read one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cursor {
+    pub partition: TopicPartition,
+    pub topic_id: Option<Uuid>,
+    /// The first batch to return is the first that ends after this offset.
+    pub offset: i64,
+    /// The copier drops batches that begin at or after this offset. `None` when following.
+    pub until: Option<i64>,
+    /// The epoch and the end of the last copied batch, which the source's log must include.
+    pub copied: Option<EpochEnd>,
+    /// Whether this read continues one that succeeded.
+    pub is_continued: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EpochEnd {
+    pub epoch: i32,
+    /// The offset after the epoch's last record.
+    pub end: i64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReadLimits {
+    /// For all cursors together. The first batch is returned even if it is larger.
+    pub bytes_max: usize,
+    /// How long to wait if no partition has anything.
+    pub wait: Duration,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Read {
+    /// Batches as they are stored; possibly none. The copier checks their format, order and CRCs, and ignores a partial
+    /// batch at the end.
+    Batches { bytes: Bytes, bounds: Bounds },
+    /// There is no batch from the cursor to `next`, because compaction has removed them.
+    Hole { next: i64, bounds: Bounds },
+    /// The records from the cursor to `next` were deleted.
+    Deleted { next: i64 },
+    /// The log does not include [`Cursor::copied`]. This is the last epoch that both may share, and its end in the
+    /// source.
+    Diverged(EpochEnd),
+    /// The topic has no ID, and it is not the one that was copied.
+    Recreated,
+}

@@ -1,0 +1,134 @@
+//! The end that is written: a log directory or a cluster.
+
+use bytes::Bytes;
+use klamm_record::BatchHeader;
+use klamm_types::{Boxed, TopicName, TopicPartition};
+
+use super::{Description, Fault, Gap, Omission, Report};
+
+/// The copier makes one call at a time, on the main thread, while other threads read the source. A call may therefore
+/// block on file I/O. It should not retry for long, because all partitions wait for it.
+///
+/// A [`Fault`] affects one partition or topic. The error of a whole call ends the copy, unless [`Fault::is_transient`].
+pub trait Target: Send {
+    /// Creates the topics and partitions that are missing, and applies the topics' settings. Called at the start of each
+    /// round, mostly with nothing to change. If a topic's ID has changed, it is refused or handled as by
+    /// [`Target::start_anew`].
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>>;
+
+    /// One result for each of these prepared partitions, in their order. Called before the first write, and again after
+    /// a transient fault or a cut.
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>>;
+
+    /// Appends at most one run to each partition. Returns one result for each run, in their order.
+    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>>;
+
+    /// Takes the end of a partition out of the log. A backup keeps it beside the log.
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>>;
+
+    /// The source's topic, which has no ID, was deleted and created again. A backup sets its copy aside, and other targets
+    /// refuse. [`Target::prepare`] is called next.
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>>;
+
+    /// Makes all writes durable, and then stores the groups, ACLs and quotas. Called at the end of each round, even of an
+    /// interrupted one. Returns what could not be applied.
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>>;
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Prepared {
+    /// The topics that cannot be written in this round.
+    pub refused: Vec<(TopicName, Fault)>,
+    /// For example, settings that the target does not know.
+    pub omissions: Vec<Omission>,
+}
+
+/// What a target has of a partition, in the source's offsets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Position {
+    pub start: i64,
+    /// The copy continues here.
+    pub end: i64,
+    /// `None` if the log is empty or does not have the source's batches. Nothing is compared then.
+    pub last: Option<LastBatch>,
+    /// [`Description::time_ms`] of the last round that copied this partition to its end, if the target remembers it.
+    /// Without it, an empty copy begins at the source's start and has no gap.
+    pub complete_at_ms: Option<i64>,
+}
+
+/// Identifies the last batch of a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LastBatch {
+    pub base_offset: i64,
+    pub next_offset: i64,
+    pub leader_epoch: i32,
+    pub crc: u32,
+    pub max_timestamp_ms: i64,
+}
+
+impl From<&BatchHeader> for LastBatch {
+    fn from(header: &BatchHeader) -> Self {
+        Self {
+            base_offset: header.base_offset.0,
+            next_offset: header.next_offset().0,
+            leader_epoch: header.leader_epoch.0,
+            crc: header.crc,
+            max_timestamp_ms: header.max_timestamp_ms,
+        }
+    }
+}
+
+/// Consecutive batches of one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Run {
+    pub partition: TopicPartition,
+    /// The target's end before this run. No batch begins below it, but offsets may jump forward anywhere.
+    pub from: i64,
+    /// Whole batches of format 2 with valid CRCs, including markers and empty batches. Empty if only `next` or
+    /// `source_start` has moved.
+    pub batches: Bytes,
+    /// The target's end after this run: the end of the last batch or, without batches, any offset from `from` on.
+    pub next: i64,
+    /// The highest leader epoch in `batches`.
+    pub leader_epoch: Option<i32>,
+    /// The source's log start offset, at most `next`. It may lie inside a batch, so a target moves its start after
+    /// appending. A backup does so only in a log that was empty.
+    pub source_start: i64,
+    /// Records before `batches` that the source deleted before they were copied. A backup stores this first, so that a
+    /// kill cannot hide it.
+    pub gap: Option<Gap>,
+}
+
+/// Where a copy has to end so that it can continue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Cut {
+    pub partition: TopicPartition,
+    /// Every batch that ends after this offset is cut. At or below the log's start, the log becomes empty and ends here.
+    pub offset: i64,
+    /// If set, batches with a higher leader epoch are cut too.
+    pub leader_epoch: Option<i32>,
+    pub cause: CutCause,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CutCause {
+    /// The source has lost these records, as in an unclean election.
+    Diverged,
+    /// The whole partition is copied again.
+    MissedTombstones,
+}
+
+/// The result of a round.
+#[derive(Debug, Clone)]
+pub struct Checkpoint {
+    /// The source at the start of the round, without refused topics. Group offsets are clamped to what the target has;
+    /// those in stopped partitions are left out.
+    pub description: Description,
+    /// The ends that were reached, and everything since the copier started.
+    pub report: Report,
+    /// Whether the copier ends after this.
+    pub is_last: bool,
+}
