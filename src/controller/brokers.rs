@@ -16,6 +16,7 @@ use klamm_protocol::messages::register_controller_record::{
 use klamm_types::Uuid;
 
 use super::log_dirs::{is_online, stop_leading};
+use super::programs::registered_features;
 
 /// The features of Kafka 4.4, in the order in which Kafka writes them: name, minimum and maximum supported level, and
 /// the level of a new cluster.
@@ -86,7 +87,7 @@ pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
             security_protocol: endpoint.security_protocol,
             ..ControllerEndpoint::default()
         }],
-        features: supported().map(feature).collect(),
+        features: registered_features().map(feature).collect(),
         ..RegisterControllerRecord::default()
     })
 }
@@ -111,7 +112,7 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         incarnation_id: node.incarnation_id,
         broker_epoch,
         end_points: node.endpoints.iter().map(endpoint).collect(),
-        features: supported().map(feature).collect(),
+        features: registered_features().map(feature).collect(),
         rack: node.rack.as_deref().map(Str::from),
         fenced: true,
         log_dirs: node.log_dirs.clone(),

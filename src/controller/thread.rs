@@ -8,6 +8,7 @@ use std::thread::JoinHandle;
 use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::snapshot::SnapshotId;
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
 use super::decision::Rejection;
@@ -27,6 +28,7 @@ pub(super) struct Shared {
     pub leader: watch::Sender<Leader>,
     /// 0 with static voters, 1 with voters stored in the log.
     pub kraft_version: AtomicI16,
+    pub voter_ids: Mutex<Vec<i32>>,
     pub tally: ControllerMetrics,
     /// Set when the metadata log fails; nothing is decided after that.
     pub failure: OnceLock<Rejection>,
@@ -41,6 +43,7 @@ impl Shared {
             snapshot: watch::Sender::new(snapshot),
             leader: watch::Sender::default(),
             kraft_version: AtomicI16::new(kraft_version),
+            voter_ids: Mutex::default(),
             tally: ControllerMetrics::default(),
             failure: OnceLock::new(),
         })

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
-use klamm_controller::{Controller, supported_features};
+use klamm_controller::{Controller, registered_features};
 use klamm_metadata::BrokerEndpoint;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
@@ -65,7 +65,7 @@ impl Registration {
             cluster_id: self.cluster_id.as_str().into(),
             incarnation_id: self.incarnation_id,
             listeners: self.endpoints.iter().map(listener).collect(),
-            features: supported_features().map(feature).collect(),
+            features: registered_features().map(feature).collect(),
             rack: self.rack.as_deref().map(Into::into),
             log_dirs: self.log_dir_ids.clone(),
             previous_broker_epoch: self.previous_broker_epoch,
@@ -91,7 +91,7 @@ impl Registration {
             controller_id: self.node_id,
             incarnation_id: self.incarnation_id,
             listeners: vec![listener],
-            features: supported_features().map(feature).collect(),
+            features: registered_features().map(feature).collect(),
             ..ControllerRegistrationRequest::default()
         }
     }

@@ -12,6 +12,7 @@ pub mod errors;
 pub mod frame;
 pub mod in_flight;
 pub mod messages;
+pub mod programs;
 pub mod schema;
 mod text;
 pub mod uncounted;

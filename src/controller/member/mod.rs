@@ -347,6 +347,7 @@ impl Member {
     fn publish(&mut self, image: Arc<Image>) {
         let kraft_version = self.quorum.membership().kraft_version_before(image.end_offset());
         self.shared.kraft_version.store(kraft_version, Ordering::Relaxed);
+        *self.shared.voter_ids.lock() = self.quorum.membership().voter_ids();
         self.shared.publish(&image);
         let before = std::mem::replace(&mut self.image, image);
         if self.image.changes_broker_config(&before, self.node_id) {

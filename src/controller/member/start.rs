@@ -84,6 +84,7 @@ impl Member {
     ) -> Result<Self, ControllerError> {
         let Opened { log, local, membership, may_vote, image } = open_log(found, options, cluster)?;
         let shared = Shared::new(image, log.newest(), membership.kraft_version());
+        *shared.voter_ids.lock() = membership.voter_ids();
         let quorum = QuorumOptions {
             local,
             endpoints: cluster.map(|cluster| cluster.endpoints.clone()).unwrap_or_default(),

@@ -1,13 +1,13 @@
 //! ApiVersions (18), versions 0 to 5. A request of any version gets a response.
 
 use klamm_controller::{Controller, supported_features};
-use klamm_metadata::{Image, VersionRange};
+use klamm_metadata::{Image, KLAMM_FEATURE, VersionRange};
 use klamm_net::{Answer, Reply};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::{
     ApiVersion, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
 };
-use klamm_protocol::{Api, ApiKey, DecodeError, ErrorCode, Str};
+use klamm_protocol::{Api, ApiKey, DecodeError, ErrorCode, Str, programs};
 
 use crate::core::Core;
 use crate::handlers::telemetry;
@@ -44,7 +44,7 @@ pub fn handle(
         }
         Ok(_) => {
             let served = apis.filter(|api| is_told(api.key, core));
-            call.reply(&response(served, &core.controller, supported(core), call.version))
+            call.reply(&response(served, &core.controller, supported(core), &request, call.version))
         }
     })
 }
@@ -68,7 +68,7 @@ pub fn of_controller(
         max_version,
         ..SupportedFeatureKey::default()
     });
-    Ok(call.reply(&response(apis, controller, features.collect(), call.version)))
+    Ok(call.reply(&response(apis, controller, features.collect(), &request, call.version)))
 }
 
 fn is_told(key: ApiKey, core: &Core) -> bool {
@@ -110,6 +110,7 @@ fn response(
     apis: impl Iterator<Item = &'static Api>,
     controller: &Controller,
     mut supported_features: Vec<SupportedFeatureKey>,
+    request: &ApiVersionsRequest,
     version: i16,
 ) -> ApiVersionsResponse {
     supported_features.retain(|feature| version >= LEVEL_0_FROM || feature.min_version > 0);
@@ -125,6 +126,7 @@ fn response(
         supported_features,
         finalized_features: finalized(&image, controller.kraft_version()),
         finalized_features_epoch: image.end_offset().0 - 1,
+        unknown_tags: programs::version_tags(&request.unknown_tags),
         ..ApiVersionsResponse::default()
     }
 }
@@ -139,7 +141,7 @@ fn supported(core: &Core) -> Vec<SupportedFeatureKey> {
         max_version: range.max,
         ..SupportedFeatureKey::default()
     };
-    features.into_iter().map(feature).collect()
+    features.into_iter().filter(|(name, _)| name != KLAMM_FEATURE.0).map(feature).collect()
 }
 
 /// `kraft.version` is stored in a control record, not in a feature level record.

@@ -4,7 +4,7 @@ use klamm_metadata::Authorization;
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
-use klamm_protocol::{DecodeError, ErrorCode, Str};
+use klamm_protocol::{DecodeError, ErrorCode, Str, programs};
 use klamm_security::authorization::acl::CLUSTER_NAME;
 use klamm_security::authorization::{Operation, ResourceType};
 
@@ -95,4 +95,6 @@ fn fill(response: &mut DescribeClusterResponse, core: &Core, call: &Call, reques
         })
     });
     response.brokers = described.collect();
+    response.unknown_tags =
+        programs::other_nodes_tags(&request.unknown_tags, || core.controller.nodes_of_other_programs());
 }

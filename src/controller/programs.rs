@@ -1,0 +1,34 @@
+//! The nodes of the cluster that run another program than this klamm.
+
+use klamm_metadata::KLAMM_FEATURE;
+
+use super::quorum::Membership;
+use super::{Controller, brokers};
+
+/// The features in this node's registrations: those that it supports, and the one that marks klamm.
+pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
+    brokers::supported().chain([KLAMM_FEATURE])
+}
+
+impl Controller {
+    /// The ids of the quorum's voters, as far as this node knows them.
+    #[must_use]
+    pub fn voter_ids(&self) -> Vec<i32> {
+        self.shared.voter_ids.lock().clone()
+    }
+
+    /// The brokers and voters that are not known to run this klamm. A standalone node has none.
+    #[must_use]
+    pub fn nodes_of_other_programs(&self) -> Vec<i32> {
+        let mut nodes = self.image().nodes_of_other_programs(&self.voter_ids());
+        // This node's own registration may be on its way.
+        nodes.retain(|&id| id != self.node_id);
+        nodes
+    }
+}
+
+impl Membership {
+    pub(super) fn voter_ids(&self) -> Vec<i32> {
+        self.voters().iter().map(|voter| voter.key.id).collect()
+    }
+}

@@ -1,0 +1,76 @@
+//! Which nodes run klamm, and so understand its additions to the metadata.
+//!
+//! A klamm node lists [`KLAMM_FEATURE`] among the supported features of its registrations. Apache Kafka's controller
+//! stores an unknown feature whose range includes 0, and keeps it in its snapshots. Every start registers again, so the
+//! feature follows the program that runs. It is never finalized, and ApiVersions does not list it.
+
+use std::collections::BTreeSet;
+
+use crate::Image;
+
+/// The feature that marks a klamm node: name, minimum and maximum level.
+pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, 1);
+
+impl Image {
+    /// Whether every registration of the node, as a broker and as a controller, has [`KLAMM_FEATURE`]. `None` if it has
+    /// no registration: controllers register only from `metadata.version` 3.7.
+    #[must_use]
+    pub fn runs_klamm(&self, node_id: i32) -> Option<bool> {
+        let (name, ..) = KLAMM_FEATURE;
+        let broker = self.broker(node_id).map(|broker| broker.features.contains_key(name));
+        let controller = self.controllers().get(&node_id);
+        let controller = controller.map(|it| it.features.iter().any(|feature| feature.name == name));
+        broker.into_iter().chain(controller).reduce(|broker, controller| broker && controller)
+    }
+
+    /// The registered brokers, fenced ones included, and the `voters` that are not known to run this klamm, in
+    /// ascending order. They run Apache Kafka or an older klamm. The image does not hold the voters, and it keeps the
+    /// registration of a controller that has left the quorum.
+    #[must_use]
+    pub fn nodes_of_other_programs(&self, voters: &[i32]) -> Vec<i32> {
+        let nodes: BTreeSet<i32> = self.brokers().keys().chain(voters).copied().collect();
+        nodes.into_iter().filter(|&id| self.runs_klamm(id) != Some(true)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_protocol::messages::register_broker_record::{BrokerFeature, RegisterBrokerRecord};
+    use klamm_protocol::messages::register_controller_record::{ControllerFeature, RegisterControllerRecord};
+    use klamm_types::{LeaderEpoch, Offset};
+
+    use super::*;
+    use crate::MetadataRecord;
+
+    fn broker(broker_id: i32, is_klamm: bool) -> MetadataRecord {
+        let feature = BrokerFeature { name: KLAMM_FEATURE.0.into(), ..Default::default() };
+        let features = is_klamm.then_some(feature).into_iter().collect();
+        RegisterBrokerRecord { broker_id, features, ..Default::default() }.into()
+    }
+
+    fn controller(controller_id: i32, is_klamm: bool) -> MetadataRecord {
+        let feature = ControllerFeature { name: KLAMM_FEATURE.0.into(), ..Default::default() };
+        let features = is_klamm.then_some(feature).into_iter().collect();
+        RegisterControllerRecord { controller_id, features, ..Default::default() }.into()
+    }
+
+    fn image_of(records: impl IntoIterator<Item = MetadataRecord>) -> Image {
+        let mut builder = Image::default().builder();
+        records.into_iter().for_each(|record| builder.apply(record).unwrap());
+        builder.finish(Offset(1), LeaderEpoch(1))
+    }
+
+    #[test]
+    fn the_latest_registrations_tell_a_nodes_program() {
+        let there = [broker(1, false), controller(1, false), broker(1, true), controller(1, true)];
+        let back = [broker(2, true), controller(2, true), broker(2, false)];
+        let image = image_of(there.into_iter().chain(back));
+        assert_eq!([1, 2, 3].map(|id| image.runs_klamm(id)), [Some(true), Some(false), None]);
+    }
+
+    #[test]
+    fn an_unregistered_voter_counts_and_a_former_voter_does_not() {
+        let image = image_of([broker(1, true), broker(2, false), controller(3, false), controller(4, true)]);
+        assert_eq!(image.nodes_of_other_programs(&[1, 4, 5]), [2, 5]);
+    }
+}
