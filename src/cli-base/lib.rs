@@ -2,6 +2,7 @@
 //! log directory.
 
 pub mod args;
+pub mod backup;
 pub mod brokers;
 pub mod conditions;
 pub mod configs;

@@ -13,6 +13,7 @@ use super::info::{DirectoryInfo, KnownMetadata, Offsets};
 use super::log::{LogCheck, LogOutcome};
 use super::quorum;
 use crate::METADATA_TOPIC;
+use crate::backup::is_backup_file;
 use crate::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, RECOVERY_POINT_FILE,
@@ -188,6 +189,7 @@ impl Plan {
                 | Content::Lock
                 | Content::QuorumState,
             ) => Ok(()),
+            _ if is_backup_file(name) => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Nothing);
                 self.findings.push(note.with_severity(Severity::Note));

@@ -1,0 +1,159 @@
+//! The JSON of a backup's catalog and of the lists of its runs. Fields may be added, and unknown ones are ignored.
+
+use std::collections::BTreeMap;
+
+use klamm_types::Uuid;
+use serde::{Deserialize, Serialize};
+
+/// Everything from which the directory's cluster metadata is written.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Catalog {
+    /// Above the producer ID of every batch.
+    pub next_producer_id: i64,
+    /// Above the leader epoch of every batch and committed offset.
+    pub leader_epoch: i32,
+    /// By their names in the directory, with the old lines and without the coordinators' topics.
+    pub topics: BTreeMap<String, Topic>,
+    pub acls: Vec<Acl>,
+    pub quotas: Vec<Quota>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    /// The source's ID, or a random one.
+    #[serde(with = "uuid_text")]
+    pub id: Uuid,
+    /// Whether `id` is the source's. Kafka has no topic IDs before 2.8.
+    pub has_source_id: bool,
+    pub partitions: i32,
+    /// At the source.
+    pub replication_factor: i16,
+    pub settings: BTreeMap<String, String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gaps: Vec<Gap>,
+    /// When a run first found that the source no longer has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deleted_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_line: Option<OldLine>,
+}
+
+/// Offsets that the source deleted before they were copied. Empty batches stand for them in the log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Gap {
+    pub partition: i32,
+    pub start: i64,
+    /// The first offset after the gap.
+    pub end: i64,
+    pub found_ms: i64,
+}
+
+/// Marks a topic `old.NUMBER.TOPIC`, which has records that the source has replaced: all those of a topic that was
+/// recreated, under its old ID, or those that were cut from one partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldLine {
+    /// Counts the old lines of the directory.
+    pub number: u32,
+    /// The name at the source.
+    pub topic: String,
+    pub found_ms: i64,
+    /// The last run before that; 0 if there was none.
+    pub last_run: u64,
+    /// `None` for a recreated topic.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cut: Option<Cut>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cut {
+    /// The topic that was cut.
+    #[serde(with = "uuid_text")]
+    pub topic_id: Uuid,
+    pub partition: i32,
+    /// The old line has the records from this offset on, in the partition of the same number.
+    pub offset: i64,
+    /// `false` while the records are being moved.
+    pub is_done: bool,
+}
+
+/// The numbers are those of Kafka's protocol.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Acl {
+    pub resource_type: i8,
+    pub resource_name: String,
+    pub pattern_type: i8,
+    pub principal: String,
+    pub host: String,
+    pub operation: i8,
+    pub permission_type: i8,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Quota {
+    /// By entity type; `None` is the default entity.
+    pub entity: BTreeMap<String, Option<String>>,
+    pub values: BTreeMap<String, f64>,
+}
+
+/// What was on disk when a run ended, or at one sync of a run that follows.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Run {
+    /// Counts from 1.
+    pub number: u64,
+    pub time_ms: i64,
+    #[serde(flatten)]
+    pub catalog: Catalog,
+    /// By topic, in the order of its partitions.
+    pub offsets: BTreeMap<String, Vec<Offsets>>,
+    /// With the groups that the source has deleted. No offset is beyond its partition's end.
+    pub groups: BTreeMap<String, Group>,
+    /// What the run could not read or copy, one sentence each.
+    pub omissions: Vec<String>,
+}
+
+impl Run {
+    #[must_use]
+    pub fn offsets_of(&self, topic: &str, partition: i32) -> Option<Offsets> {
+        self.offsets.get(topic)?.get(usize::try_from(partition).ok()?).copied()
+    }
+}
+
+/// A partition's log start offset and log end offset.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Offsets {
+    pub start: i64,
+    pub end: i64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    /// The offsets of a share group are its start offsets.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_share: bool,
+    pub offsets: Vec<GroupOffset>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupOffset {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
+    /// -1 if unknown.
+    pub leader_epoch: i32,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub metadata: String,
+}
+
+mod uuid_text {
+    use klamm_types::Uuid;
+    use serde::de::Error as _;
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(id: &Uuid, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(id)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Uuid, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(D::Error::custom)
+    }
+}

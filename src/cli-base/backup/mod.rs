@@ -1,0 +1,97 @@
+//! Reads the lists that `klamm backup` keeps beside the logs of its directory. It takes no lock and writes nothing.
+//!
+//! The [`Catalog`] says what the directory has now, and is written before the logs need it. A [`Run`] says what was
+//! synced at one time, and is written after them. The logs may go on beyond the last run.
+
+mod lists;
+
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use klamm_storage::Disk;
+use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_name};
+use klamm_storage::disk::read_small;
+pub use lists::{Acl, Catalog, Cut, Gap, Group, GroupOffset, Offsets, OldLine, Quota, Run, Topic};
+use serde::de::DeserializeOwned;
+
+#[derive(Debug)]
+pub struct Backup {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    pub marker: Marker,
+    pub catalog: Catalog,
+}
+
+/// A partition directory, and the offsets to read from it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Piece {
+    pub dir: PathBuf,
+    pub offsets: Range<i64>,
+}
+
+impl Backup {
+    /// `None` if the directory is not a backup.
+    pub fn open(disk: Arc<dyn Disk>, path: &Path) -> anyhow::Result<Option<Self>> {
+        let Some(marker) = Marker::read(&*disk, path)? else { return Ok(None) };
+        let catalog = read(&*disk, &path.join(CATALOG_FILE))?.unwrap_or_default();
+        Ok(Some(Self { disk, path: path.to_owned(), marker, catalog }))
+    }
+
+    /// The numbers of the runs whose lists are kept, oldest first.
+    pub fn run_numbers(&self) -> anyhow::Result<Vec<u64>> {
+        let entries = self.disk.list(&self.path).with_context(|| self.path.display().to_string())?;
+        let mut numbers: Vec<u64> =
+            entries.iter().filter_map(|entry| parse_run_file_name(&entry.name)).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    /// `None` if there is no such run, or its list is no longer kept.
+    pub fn run(&self, number: u64) -> anyhow::Result<Option<Run>> {
+        read(&*self.disk, &self.path.join(run_file_name(number)))
+    }
+
+    /// `None` if the first run has not ended yet.
+    pub fn last_run(&self) -> anyhow::Result<Option<Run>> {
+        self.run_numbers()?.last().map_or(Ok(None), |number| self.run(*number))
+    }
+
+    /// Where the records that `run` had of a partition are now, in offset order. There are several pieces if the
+    /// partition was cut after that run. Retention may have removed their first records since.
+    #[must_use]
+    pub fn pieces(&self, run: &Run, topic: &str, partition: i32) -> Vec<Piece> {
+        let (Some(then), Some(offsets)) = (run.catalog.topics.get(topic), run.offsets_of(topic, partition))
+        else {
+            return Vec::new();
+        };
+        let dir = |name: &str| self.path.join(format!("{name}-{partition}"));
+        let later_cuts = self.catalog.topics.iter().filter_map(|(name, now)| {
+            let (line, cut) = now.old_line.as_ref().and_then(|line| Some((line, line.cut.as_ref()?)))?;
+            let applies =
+                cut.topic_id == then.id && cut.partition == partition && line.last_run >= run.number;
+            applies.then_some((line.number, cut.offset, name))
+        });
+        let mut cuts: Vec<_> = later_cuts.collect();
+        cuts.sort_unstable();
+        let (mut pieces, mut end) = (Vec::new(), offsets.end);
+        for (_, offset, name) in cuts {
+            let from = offset.max(offsets.start);
+            if from < end {
+                pieces.push(Piece { dir: dir(name), offsets: from..end });
+                end = from;
+            }
+        }
+        let holder = self.catalog.topics.iter().find(|(_, now)| now.id == then.id);
+        pieces.extend(holder.map(|(name, _)| Piece { dir: dir(name), offsets: offsets.start..end }));
+        pieces.reverse();
+        pieces
+    }
+}
+
+fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> anyhow::Result<Option<T>> {
+    let bytes = read_small(disk, path).with_context(|| path.display().to_string())?;
+    let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+    parsed.with_context(|| format!("{} is damaged; take it from another copy of the backup", path.display()))
+}

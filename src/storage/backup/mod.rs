@@ -1,0 +1,176 @@
+//! What a broker needs to know about a log directory that `klamm backup` wrote.
+//!
+//! ```text
+//! DIR/
+//!   backup.json                    the marker
+//!   backup-catalog.json            the topics, settings, ACLs and quotas that the directory has now
+//!   backup-run-0000000042.json     what one run had synced when it ended
+//! ```
+//! These are plain files, because Apache Kafka refuses a log directory with a subdirectory that is not a partition.
+
+mod transactions;
+
+use std::path::{Path, PathBuf};
+
+use klamm_types::{LeaderEpoch, Offset};
+use serde_json::{Value, json};
+pub use transactions::abort_open_transactions;
+
+use crate::disk::{Disk, read_small, replace_file};
+use crate::error::StorageError;
+use crate::fillers::fillers;
+use crate::options::LogOptions;
+
+pub const MARKER_FILE: &str = "backup.json";
+pub const CATALOG_FILE: &str = "backup-catalog.json";
+const RUN_PREFIX: &str = "backup-run-";
+const VERSION: i64 = 1;
+
+#[must_use]
+pub fn run_file_name(number: u64) -> String {
+    format!("{RUN_PREFIX}{number:010}.json")
+}
+
+/// The inverse of [`run_file_name`].
+#[must_use]
+pub fn parse_run_file_name(name: &str) -> Option<u64> {
+    let number = name.strip_prefix(RUN_PREFIX)?.strip_suffix(".json")?.parse().ok()?;
+    (run_file_name(number) == name).then_some(number)
+}
+
+#[must_use]
+pub fn is_backup_file(name: &str) -> bool {
+    [MARKER_FILE, CATALOG_FILE].contains(&name) || parse_run_file_name(name).is_some()
+}
+
+/// Who has written to a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stage {
+    /// Only `klamm backup`, which can continue it.
+    Backup,
+    /// A broker has begun to abort the source's open transactions.
+    Opening,
+    /// A broker has served it. Its open transactions are that broker's own.
+    Served,
+}
+
+impl Stage {
+    const NAMES: [(Self, &'static str); 3] =
+        [(Self::Backup, "backup"), (Self::Opening, "opening"), (Self::Served, "served")];
+
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        Self::NAMES[self as usize].1
+    }
+}
+
+/// The content of `backup.json`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Marker {
+    pub source_cluster_id: String,
+    pub stage: Stage,
+    /// The operator has allowed retention, compaction and the expiration of offsets.
+    pub is_released: bool,
+    /// Renames that must all happen before the directory is written again, relative to it.
+    pub renames: Vec<(PathBuf, PathBuf)>,
+}
+
+impl Marker {
+    #[must_use]
+    pub fn new(source_cluster_id: String) -> Self {
+        Self { source_cluster_id, stage: Stage::Backup, is_released: false, renames: Vec::new() }
+    }
+
+    /// `None` if the directory is not a backup.
+    pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, StorageError> {
+        let path = dir.join(MARKER_FILE);
+        let bytes = read_small(disk, &path).map_err(StorageError::io("read", &path))?;
+        let Some(bytes) = bytes else { return Ok(None) };
+        let json: Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let why = match json["klamm_backup"].as_i64() {
+            Some(version) if version > VERSION => {
+                format!("the backup has format {version}; use the newer klamm that wrote it")
+            }
+            _ => match Self::parse(&json) {
+                Some(marker) => return Ok(Some(marker)),
+                // An unrelated file of that name must not keep a broker from starting.
+                None if disk.stat(&dir.join(CATALOG_FILE)).is_ok_and(|stat| stat.is_none()) => {
+                    return Ok(None);
+                }
+                None => "the marker of the backup is damaged; take it from another copy".to_owned(),
+            },
+        };
+        Err(StorageError::corrupt(&path, why))
+    }
+
+    fn parse(json: &Value) -> Option<Self> {
+        let inside = |path: &Value| {
+            let path = PathBuf::from(path.as_str()?);
+            path.components().all(|part| matches!(part, std::path::Component::Normal(_))).then_some(path)
+        };
+        let renames = json["renames"].as_array()?.iter();
+        json["klamm_backup"].as_i64()?;
+        Some(Self {
+            source_cluster_id: json["source_cluster_id"].as_str()?.to_owned(),
+            stage: Stage::NAMES.into_iter().find(|(_, name)| json["stage"] == *name)?.0,
+            is_released: json["released"].as_bool()?,
+            renames: renames.map(|pair| inside(&pair[0]).zip(inside(&pair[1]))).collect::<Option<_>>()?,
+        })
+    }
+
+    /// Durable on return. The caller holds the directory's lock.
+    pub fn write(&self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        let renames = self.renames.iter().map(|(from, to)| [from.to_string_lossy(), to.to_string_lossy()]);
+        let json = json!({
+            "klamm_backup": VERSION,
+            "source_cluster_id": self.source_cluster_id,
+            "stage": self.stage.name(),
+            "released": self.is_released,
+            "renames": renames.collect::<Vec<_>>(),
+        });
+        let path = dir.join(MARKER_FILE);
+        replace_file(disk, &path, format!("{json:#}\n").as_bytes())
+            .map_err(StorageError::io("replace", &path))
+    }
+
+    /// Carries out the renames that a crash may have interrupted. The caller holds the directory's lock.
+    pub fn finish_renames(&mut self, disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        if self.renames.is_empty() {
+            return Ok(());
+        }
+        let mut parents = Vec::new();
+        for (from, to) in std::mem::take(&mut self.renames) {
+            let (from, to) = (dir.join(from), dir.join(to));
+            if disk.stat(&from).map_err(StorageError::io("stat", &from))?.is_some() {
+                disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
+            }
+            parents.extend(to.parent().map(Path::to_owned));
+        }
+        parents.sort();
+        parents.dedup();
+        for parent in parents {
+            disk.sync_dir(&parent).map_err(StorageError::io("sync", &parent))?;
+        }
+        self.write(disk, dir)
+    }
+}
+
+/// The settings of a backup's logs, whatever their topics say. Segments are small, because a tool that copies the
+/// directory elsewhere sends the active segment again after each run.
+#[must_use]
+pub fn log_options() -> LogOptions {
+    LogOptions {
+        segment_bytes: 128 << 20,
+        segment_index_bytes: 512 << 10,
+        retention_ms: -1,
+        file_delete_delay_ms: 0,
+        ..LogOptions::default()
+    }
+}
+
+/// Empty batches for the offsets from `first` to before `end`, which the source no longer had. With them, neither
+/// recovery nor a reader takes the gap for damage to the directory.
+#[must_use]
+pub fn gap_batches(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
+    fillers(first, end + -1, &[(epoch, first)]).concat()
+}
