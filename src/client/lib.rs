@@ -26,6 +26,7 @@ pub mod files;
 mod lag;
 mod membership;
 mod metadata;
+pub mod mirror;
 mod options;
 mod partitioner;
 mod producer;

@@ -187,6 +187,9 @@ impl ImageBuilder {
 
     fn add_partition(&mut self, record: &PartitionRecord) -> Result<(), String> {
         let partition = PartitionRegistration::from_record(record);
+        if let Some(promotion) = partition.mirror.as_ref().and_then(|mirror| mirror.promotions.last()) {
+            self.image.producer_id_floor = self.image.producer_id_floor.max(promotion.next_producer_id);
+        }
         if Arc::make_mut(&mut self.image.topics).insert_partition(
             record.topic_id,
             record.partition_id,

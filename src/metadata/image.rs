@@ -98,6 +98,8 @@ pub struct Image {
     pub(super) configs: Arc<BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>>,
     pub(super) client_quotas: Arc<BTreeMap<QuotaEntity, BTreeMap<String, f64>>>,
     pub(super) producer_ids: Option<ProducerIdsRecord>,
+    /// Derived from the promotions in `topics`.
+    pub(super) producer_id_floor: i64,
     pub(super) acls: Arc<Acls>,
     pub(super) scram: Arc<BTreeMap<(i8, String), UserScramCredentialRecord>>,
     pub(super) delegation_tokens: Arc<BTreeMap<String, DelegationTokenRecord>>,

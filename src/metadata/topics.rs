@@ -8,6 +8,8 @@ use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
+use super::mirror::Mirror;
+
 /// Whether the leader came from an unclean election and may have lost records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LeaderRecoveryState {
@@ -38,6 +40,8 @@ pub struct PartitionRegistration {
     pub leader_epoch: i32,
     /// Incremented by every change of this registration.
     pub partition_epoch: i32,
+    /// Set if the partition is or was a copy.
+    pub mirror: Option<Mirror>,
 }
 
 /// The log directory of a replica, as its broker reports it.
@@ -83,10 +87,12 @@ impl PartitionRegistration {
             leader_recovery_state: recovery_state(record.leader_recovery_state),
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
+            mirror: Mirror::read(&record.unknown_tags),
         }
     }
 
-    pub(super) fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
+    #[must_use]
+    pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
         let some = |ids: &Vec<i32>| Some(ids.clone()).filter(|ids| !ids.is_empty());
         PartitionRecord {
             partition_id,
@@ -102,7 +108,7 @@ impl PartitionRegistration {
             directories: self.directories.clone(),
             eligible_leader_replicas: some(&self.eligible_leader_replicas),
             last_known_elr: some(&self.last_known_elr),
-            ..PartitionRecord::default()
+            unknown_tags: self.mirror.as_ref().map(Mirror::to_tags).unwrap_or_default(),
         }
     }
 
@@ -140,7 +146,7 @@ fn recovery_state(code: i8) -> LeaderRecoveryState {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
     pub name: TopicName,
-    /// Never reused after the topic is deleted.
+    /// After the topic is deleted, only a copy of it can have this ID again.
     pub id: Uuid,
     pub partitions: BTreeMap<i32, PartitionRegistration>,
 }

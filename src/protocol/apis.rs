@@ -63,6 +63,9 @@ impl Api {
     }
 }
 
+/// The first key of the APIs that only klamm has.
+const PRIVATE_FROM: i16 = 32_000;
+
 const ANYONE: bool = false;
 const CLUSTER: bool = true;
 const HERE: bool = false;
@@ -187,6 +190,9 @@ apis! {
     92 DeleteShareGroupOffsets delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest 0..=0 Broker ANYONE HERE;
     93 StreamsGroupTopologyDescriptionUpdate streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest 0..=0 Broker ANYONE HERE;
     94 UnregisterController unregister_controller_request::UnregisterControllerRequest 0..=0 Both ANYONE FORWARDED;
+    32000 AlterMirrorTopic alter_mirror_topic_request::AlterMirrorTopicRequest 0..=0 Both CLUSTER FORWARDED;
+    32001 DescribeMirrorTopics describe_mirror_topics_request::DescribeMirrorTopicsRequest 0..=0 Both ANYONE FORWARDED;
+    32002 WriteMirrorRecords write_mirror_records_request::WriteMirrorRecordsRequest 0..=0 Broker CLUSTER HERE;
 }
 
 impl ApiKey {
@@ -195,7 +201,13 @@ impl ApiKey {
         self as i16
     }
 
-    /// The API of this number, if Kafka 4.4 has one.
+    /// Whether only klamm has this API.
+    #[must_use]
+    pub const fn is_private(self) -> bool {
+        self.key() >= PRIVATE_FROM
+    }
+
+    /// The API of this number, if Kafka 4.4 or klamm has one.
     #[must_use]
     pub fn from_key(key: i16) -> Option<Self> {
         find(key).map(|api| api.key)
@@ -227,12 +239,15 @@ pub fn find(key: i16) -> Option<&'static Api> {
     /// The table index of each key; out of range for an unused key.
     static INDEXES: [u8; 128] = {
         let (mut indexes, mut index) = ([u8::MAX; 128], 0);
-        while index < TABLE.len() {
+        while index < TABLE.len() && !TABLE[index].key.is_private() {
             indexes[TABLE[index].key as usize] = index as u8;
             index += 1;
         }
         indexes
     };
+    if key >= PRIVATE_FROM {
+        return TABLE.iter().rev().find(|api| api.key.key() == key);
+    }
     TABLE.get(usize::from(*INDEXES.get(usize::try_from(key).ok()?)?))
 }
 

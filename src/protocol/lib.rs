@@ -13,6 +13,7 @@ pub mod frame;
 pub mod in_flight;
 pub mod messages;
 pub mod programs;
+pub mod mirror;
 pub mod schema;
 mod text;
 pub mod uncounted;
