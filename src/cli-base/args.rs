@@ -112,6 +112,14 @@ impl Properties {
 }
 
 impl ClientProperties {
+    /// The properties for a command's second cluster: only those in `file`, because `-F`, `-X` and the environment have
+    /// the credentials of the first. `flag` is the argument that named the file.
+    pub fn of_second_cluster(flag: &str, file: Option<&Path>) -> anyhow::Result<Self> {
+        let properties = file.map(Properties::read).transpose();
+        let properties = properties.map_err(|error| bad_file(format!("'{flag}': {error}")))?;
+        Ok(Self { command_config: Some(Ok(properties.unwrap_or_default())), x: Vec::new() })
+    }
+
     /// The file given by `-F`. It is read once, during argument parsing, because it may be a pipe.
     fn named(&self) -> anyhow::Result<Option<&Properties>> {
         let named = self.command_config.as_ref().map(Result::as_ref).transpose();

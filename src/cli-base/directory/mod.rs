@@ -153,7 +153,8 @@ impl Directory {
         }))
     }
 
-    fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
+    #[must_use]
+    pub fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
         let is_compacted = self.image.as_ref().map(|image| {
             match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
                 Some(policy) => policy.contains("compact"),

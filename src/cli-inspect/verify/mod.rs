@@ -1,9 +1,13 @@
 //! `klamm verify`: checks every byte of a log directory or, with `-b`, compares the replicas in a cluster
-//! (`replicas/`).
+//! (`replicas/`). With `--against` it compares a copy with its original (`against/`).
 //!
 //! Without `--repair` it never writes, and the directory may be in use. Findings that a running broker could have
 //! caused are checked again before they are reported as damage.
 
+mod against;
+mod compacted;
+mod comparison;
+mod fetch;
 pub(crate) mod metadata;
 mod pass;
 pub(crate) mod paths;
@@ -16,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::args::ClientProperties;
+use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_storage::{Disk, RealDisk};
@@ -24,7 +28,7 @@ use klamm_types::{TopicName, parse_duration};
 
 pub use crate::verify::pass::{Checked, Pass};
 
-/// Check every byte of log directories, or compare the replicas in a cluster.
+/// Check every byte of log directories, compare the replicas in a cluster, or compare a copy with its original.
 ///
 /// Accepts any log directory of klamm or Apache Kafka, whether it was shut down cleanly, was left by a crash, or is in
 /// use. Checks all batches (checksum, offsets, counts, records), leader epochs, producer sequence numbers, index
@@ -53,7 +57,13 @@ pub use crate::verify::pass::{Checked, Pass};
 /// and every replica must have the last record of each key. Records in remote storage are not compared. A topic that
 /// used to be compacted may show differences that are not damage.
 ///
-/// Exit codes: 3 if damage was found or remains after a repair, or if replicas differ; 1 if something could not be
+/// With --against, klamm compares the topics of -b or -d with those of another cluster or log directory, such as a
+/// backup, a restored cluster or a mirror, and prints the first difference of each partition. Either may be the copy.
+/// Batches must be identical, or in a compacted topic the records. A topic, a partition or records at the end that only
+/// one side has are a difference; a running mirror gets until --timeout to catch up. The copy may have older records
+/// and topics that the original has deleted, and the abort markers of a promotion. Settings and groups are not compared.
+///
+/// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ; 1 if something could not be
 /// checked, such as a replica whose broker is down.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -65,7 +75,10 @@ Examples:
   klamm verify /backup/orders-0/00000000000000000000.log && echo intact
   klamm verify /var/lib/klamm --repair
   klamm verify -b kafka1:9092
-  klamm verify -b kafka1:9092 orders payments --json")]
+  klamm verify -b kafka1:9092 orders payments --json
+  klamm verify -b kafka1:9092 --against /backup/kafka
+  klamm verify -b @standby --against @production --overlap
+  klamm verify -d /backup/kafka --against kafka1:9092 orders=orders-restored")]
 pub struct Args {
     /// Log directories, partition directories, or files in them; with -b or -d, topics [default: all]
     #[arg(value_name = "PATH|TOPIC")]
@@ -78,6 +91,18 @@ pub struct Args {
     /// Compare the replicas in this cluster: bootstrap servers, or @NAME
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "repair")]
     bootstrap: Option<String>,
+
+    /// Compare the topics with those of this cluster or log directory; TOPIC=NAME if it has a topic under another name
+    #[arg(long, value_name = "CLUSTER|DIR", conflicts_with = "repair")]
+    against: Option<PathBuf>,
+
+    /// Client properties for the cluster of --against, to which -F and -X do not apply
+    #[arg(long, value_name = "FILE", requires = "against")]
+    against_config: Option<PathBuf>,
+
+    /// Compare only the topics, partitions and offsets that both sides have, as when the original has grown since
+    #[arg(long, requires = "against")]
+    overlap: bool,
 
     /// Print one JSON object per line: a finding, or the summary of a directory
     #[arg(long)]
@@ -107,6 +132,9 @@ pub struct Args {
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.threads == Some(0) {
         return Err(usage("'--threads': at least one thread is required"));
+    }
+    if let Some(other) = &args.against {
+        return compare_with(args, other, output);
     }
     if let Some(bootstrap) = &args.bootstrap {
         return compare(args, bootstrap, output);
@@ -157,6 +185,35 @@ fn implied_cluster(args: &Args) -> Option<String> {
 
 fn bootstrap_of_environment() -> Option<String> {
     std::env::var("KLAMM_BOOTSTRAP").ok().filter(|list| !list.is_empty())
+}
+
+/// Compares the topics of `-b` or `-d` with those of `other`.
+fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    if args.dir.len() > 1 {
+        return Err(usage("'--against' compares one directory: give '-d' once"));
+    }
+    let to_cluster = |servers: &str, properties| Connection::to_cluster(servers, args.timeout, properties);
+    let one = Connection {
+        bootstrap: args.bootstrap.clone(),
+        dir: args.dir.first().cloned(),
+        ..to_cluster("", &args.properties)
+    };
+    let properties = ClientProperties::of_second_cluster("--against-config", args.against_config.as_deref())?;
+    let names_cluster = |text: &&str| text.starts_with('@') || text.contains(':');
+    let other = match other.to_str().filter(names_cluster).filter(|_| !other.is_dir()) {
+        Some(servers) => to_cluster(servers, &properties),
+        None => Connection { bootstrap: None, dir: Some(other.to_owned()), ..to_cluster("", &properties) },
+    };
+    let options = against::Options {
+        sides: [one, other],
+        topics: &args.paths.iter().map(|topic| topic.display().to_string()).collect::<Vec<_>>(),
+        overlap: args.overlap,
+        timeout: args.timeout,
+        concurrency: args.threads,
+        json: args.json,
+        quiet: args.quiet,
+    };
+    against::run(&options, output)
 }
 
 /// Compares the replicas in a cluster.

@@ -1,15 +1,11 @@
 //! `klamm verify -b`: compares the replicas of each partition on a running cluster, as their brokers serve them. It
 //! works with any broker that supports Fetch version 11 or later.
 //!
-//! `survey.rs` finds the replicas, `partition.rs` reads those of one partition in parallel through `source.rs`,
-//! `batches.rs` and `records.rs` compare them without I/O, and `report.rs` prints the result.
+//! `survey.rs` finds the replicas, `partition.rs` reads those of one partition in parallel and compares them, and
+//! `report.rs` prints the result.
 
-mod batches;
 mod partition;
-mod read;
-mod records;
 mod report;
-mod source;
 mod survey;
 
 use klamm_cli_base::args::{ClientProperties, Connection};

@@ -10,10 +10,9 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_types::{BrokerId, Clock};
 
-use crate::verify::replicas::batches::Batches;
-use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
-use crate::verify::replicas::records::Records;
-use crate::verify::replicas::source::{self, FetchResult, PartitionRef};
+use crate::verify::comparison::Comparison;
+use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
+use crate::verify::fetch::{self, FetchResult, PartitionRef};
 
 /// The initial fetch size, raised if a single batch is larger.
 const FETCH_BYTES: i32 = 1 << 20;
@@ -74,11 +73,6 @@ struct Replica {
     was_empty: bool,
 }
 
-enum Comparison {
-    Batches(Batches),
-    Records(Box<Records>),
-}
-
 pub(super) struct Partition {
     cluster: Cluster,
     clock: Arc<dyn Clock>,
@@ -107,18 +101,13 @@ impl Partition {
             still_since: None,
             was_empty: false,
         };
-        let comparison = if task.is_compacted {
-            Comparison::Records(Box::default())
-        } else {
-            Comparison::Batches(Batches::default())
-        };
         Self {
             clock: Arc::clone(&cluster.options().clock),
             cluster,
             copies: task.copies.iter().map(replica).collect(),
             reads: task.copies.iter().map(|(broker, ..)| Read::new(broker.0)).collect(),
             partition_ref: task.partition_ref,
-            comparison,
+            comparison: Comparison::new(task.is_compacted),
             end: task.end.unwrap_or(i64::MAX),
             is_led: task.end.is_some(),
             has_rechecked: false,
@@ -134,14 +123,14 @@ impl Partition {
         loop {
             self.read_on().await;
             let mut found = Vec::new();
-            self.compare(&mut found);
+            self.comparison.compare(&mut self.reads, &mut found);
             let is_done =
                 self.reads.iter().all(|read| read.is_lost || read.is_at_end && read.batches.is_empty());
             if is_done && found.is_empty() && self.extends_end() {
                 continue;
             }
             if is_done {
-                self.finish(&mut found);
+                self.comparison.finish(&self.reads, &mut found);
             }
             if let Some(first) = found.first()
                 && self.rechecks(first.offset).await
@@ -172,7 +161,7 @@ impl Partition {
                 continue;
             }
             asked.spawn(async move {
-                (index, position, source::fetch(&cluster, broker, &partition_ref, position, bytes_max).await)
+                (index, position, fetch::fetch(&cluster, broker, &partition_ref, position, bytes_max).await)
             });
         }
         let mut stands_still = !asked.is_empty();
@@ -290,7 +279,7 @@ impl Partition {
 
     async fn start_of(&self, index: usize) -> Result<i64, String> {
         let asked = [self.partition_ref.partition.clone()];
-        let starts = source::starts(&self.cluster, self.copies[index].broker, &asked).await;
+        let starts = fetch::starts(&self.cluster, self.copies[index].broker, &asked).await;
         let start = starts.map_err(|error| error.to_string())?.into_values().next();
         let start = start.unwrap_or(Err(ErrorCode::UnknownServerError));
         start.map_err(|code| format!("{} ({})", code.message(), code.name()))
@@ -319,27 +308,12 @@ impl Partition {
         self.compared.not_compared.push((self.copies[index].broker.0, why));
     }
 
-    fn compare(&mut self, found: &mut Vec<Finding>) {
-        match &mut self.comparison {
-            Comparison::Batches(batches) => batches.compare(&mut self.reads, found),
-            Comparison::Records(records) => records.compare(&mut self.reads, found),
-        }
-    }
-
-    fn finish(&mut self, found: &mut Vec<Finding>) {
-        match &mut self.comparison {
-            Comparison::Batches(batches) => batches.finish(&self.reads, found),
-            Comparison::Records(records) => records.finish(found),
-        }
-    }
-
     /// Extends the end offset if a replica lacks the last record of a key, which may have been overwritten since the
     /// start.
     fn extends_end(&mut self) -> bool {
-        let Comparison::Records(records) = &self.comparison else { return false };
         let known = self.copies.iter().zip(&self.reads).filter(|(_, read)| !read.is_lost);
         let Some(now) = known.map(|(replica, _)| replica.high_watermark).max() else { return false };
-        if !records.has_pending() || self.extensions >= EXTENSIONS_MAX || now <= self.end {
+        if !self.comparison.has_pending() || self.extensions >= EXTENSIONS_MAX || now <= self.end {
             return false;
         }
         self.extensions += 1;
@@ -387,14 +361,8 @@ impl Partition {
     fn conclude(mut self) -> Compared {
         self.compared.to = if self.end == i64::MAX { self.compared.from } else { self.end };
         self.compared.copies = self.reads.iter().filter(|read| !read.is_lost).count();
-        let (batches, bytes) = match &self.comparison {
-            Comparison::Batches(batches) => batches.same,
-            Comparison::Records(records) => {
-                self.compared.unjudged = records.untracked;
-                records.same
-            }
-        };
-        (self.compared.batches, self.compared.bytes) = (batches, bytes);
+        (self.compared.batches, self.compared.bytes) = self.comparison.compared();
+        self.compared.unjudged = self.comparison.untracked();
         self.compared
     }
 }

@@ -7,8 +7,8 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_types::{ByteSize, TopicPartition};
 use serde_json::json;
 
+use crate::verify::comparison::read::Kind;
 use crate::verify::replicas::partition::Compared;
-use crate::verify::replicas::read::{Finding, Kind};
 
 /// The maximum number of partitions listed for one reason.
 const NAMED_MAX: usize = 5;
@@ -75,9 +75,9 @@ impl Report {
     ) -> anyhow::Result<()> {
         for finding in &compared.findings {
             if self.json {
-                output.json(&as_json(partition, finding))?;
+                output.json(&finding.to_json(partition, "brokers", |ids| json!(ids)))?;
             } else {
-                output.line(describe(partition, finding))?;
+                output.line(finding.describe(partition, brokers))?;
             }
         }
         if compared.hidden > 0 {
@@ -166,29 +166,7 @@ fn table(rows: &BTreeMap<String, Row>) -> Table {
     table
 }
 
-fn describe(partition: &TopicPartition, finding: &Finding) -> String {
-    let brokers = |ids: &[i32]| {
-        let names: Vec<String> = ids.iter().map(ToString::to_string).collect();
-        format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, names.join(","))
-    };
-    let held: Vec<String> =
-        finding.held.iter().map(|(ids, what)| format!("{}: {what}", brokers(ids))).collect();
-    let place = match finding.last_offset == finding.offset {
-        true => format!("offset {}", finding.offset),
-        false => format!("offsets {}-{}", finding.offset, finding.last_offset),
-    };
-    format!("{}: {partition}: {place}: {} ({})", finding.kind.name(), finding.what, held.join(" | "))
-}
-
-fn as_json(partition: &TopicPartition, finding: &Finding) -> serde_json::Value {
-    let held = finding.held.iter().map(|(brokers, what)| json!({"brokers": brokers, "what": what}));
-    json!({
-        "severity": finding.kind.name(),
-        "topic": partition.topic.as_str(),
-        "partition": partition.partition,
-        "offset": finding.offset,
-        "last_offset": finding.last_offset,
-        "what": finding.what,
-        "held": held.collect::<Vec<_>>(),
-    })
+fn brokers(ids: &[i32]) -> String {
+    let names: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, names.join(","))
 }

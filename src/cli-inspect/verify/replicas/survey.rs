@@ -9,20 +9,14 @@ use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::queries::{self, EARLIEST, LATEST};
 use klamm_client::{Cluster, PartitionMetadata, TopicMetadata, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 
+use crate::verify::compacted::compacted;
+use crate::verify::fetch::{self, PartitionRef, ReplicaStarts};
 use crate::verify::replicas::partition::Task;
-use crate::verify::replicas::source::{self, PartitionRef, ReplicaStarts};
 
-/// The resource type of a topic in DescribeConfigs.
-const TOPIC_RESOURCE: i8 = 2;
-const CLEANUP_POLICY: &str = "cleanup.policy";
 /// The timeout for a broker's start offsets, which the whole comparison waits for.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum number of topics in one request.
-const TOPICS_MAX: usize = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Survey {
@@ -150,7 +144,7 @@ impl Starts {
             asked.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let starts = tokio::select! {
-                    starts = source::starts(&cluster, broker, &partitions) => {
+                    starts = fetch::starts(&cluster, broker, &partitions) => {
                         starts.map_err(|error| error.to_string())
                     }
                     () = clock.wait(RESPONSE_TIMEOUT) => Err("the broker does not answer".to_owned()),
@@ -177,44 +171,4 @@ impl Starts {
             None => Err("the broker was not asked".to_owned()),
         }
     }
-}
-
-/// The names of the compacted topics.
-async fn compacted(
-    cluster: &Cluster,
-    topics: &[&TopicMetadata],
-    output: &mut Output,
-) -> anyhow::Result<BTreeSet<String>> {
-    let mut compacted = BTreeSet::new();
-    for some in topics.chunks(TOPICS_MAX) {
-        let resource = |topic: &&TopicMetadata| DescribeConfigsResource {
-            resource_type: TOPIC_RESOURCE,
-            resource_name: topic.name.as_str().into(),
-            configuration_keys: Some(vec![CLEANUP_POLICY.into()]),
-            ..Default::default()
-        };
-        let resources = some.iter().map(resource).collect();
-        for result in queries::configs(cluster, None, resources, false).await? {
-            match is_compacted(&result) {
-                Ok(true) => drop(compacted.insert(result.resource_name.to_string())),
-                Ok(false) => {}
-                Err(code) => output.warn(format_args!(
-                    "topic {}: cannot determine whether it is compacted: {} ({})",
-                    result.resource_name,
-                    code.message(),
-                    code.name()
-                )),
-            }
-        }
-    }
-    Ok(compacted)
-}
-
-fn is_compacted(result: &DescribeConfigsResult) -> Result<bool, ErrorCode> {
-    match ErrorCode::from_wire(result.error_code) {
-        ErrorCode::None => {}
-        code => return Err(code),
-    }
-    let policy = result.configs.iter().find(|config| *config.name == *CLEANUP_POLICY);
-    Ok(policy.and_then(|config| config.value.as_deref()).is_some_and(|value| value.contains("compact")))
 }

@@ -10,13 +10,13 @@ use std::collections::{HashMap, VecDeque};
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Record};
 use siphasher::sip128::SipHasher13;
 
-use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
+use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
 
 /// The maximum number of tracked records, which takes about 100 MiB.
 const PENDING_MAX: usize = 1 << 20;
 
 #[derive(Debug, Default)]
-pub(super) struct Records {
+pub(crate) struct Records {
     decoded: Vec<VecDeque<Entry>>,
     /// For each replica, the offsets of its last unreadable batch. They are not reported as missing.
     blind: Vec<(i64, i64)>,
@@ -24,9 +24,9 @@ pub(super) struct Records {
     /// The keys in `pending`, by the producer whose transaction is still open.
     undecided: HashMap<i64, Vec<u128>>,
     /// The number of missing records that exceeded [`PENDING_MAX`].
-    pub(super) untracked: u64,
+    pub(crate) untracked: u64,
     /// The number and total size of the first replica's batches.
-    pub(super) same: (u64, u64),
+    pub(crate) same: (u64, u64),
 }
 
 /// A record, with the fields of its batch that matter here.
@@ -48,7 +48,7 @@ struct Pending {
 
 impl Records {
     /// Compares as far as all replicas have been read, adding findings to `found`.
-    pub(super) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
+    pub(crate) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         self.decoded.resize_with(reads.len(), VecDeque::new);
         self.blind.resize(reads.len(), (0, 0));
         loop {
@@ -61,7 +61,7 @@ impl Records {
                 while self.decoded[index].is_empty()
                     && let Some(checked) = read.batches.pop_front()
                 {
-                    self.decode(index, read.broker, &checked, found);
+                    self.decode(index, read.id, &checked, found);
                 }
             }
             let waits = |(index, read): (usize, &Read)| {
@@ -74,12 +74,12 @@ impl Records {
     }
 
     /// Whether some replica lacks the last record of a key, as far as has been read.
-    pub(super) fn has_pending(&self) -> bool {
+    pub(crate) fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
     /// Reports all records that are still tracked as missing.
-    pub(super) fn finish(&mut self, found: &mut Vec<Finding>) {
+    pub(crate) fn finish(&mut self, found: &mut Vec<Finding>) {
         let mut pending: Vec<Pending> = self.pending.drain().map(|(_, pending)| pending).collect();
         pending.sort_unstable_by_key(|pending| pending.offset);
         found.extend(pending.into_iter().map(|Pending { offset, has, lacks, .. }| Finding {
@@ -100,7 +100,7 @@ impl Records {
         }
         let mut taken = None;
         for read in reads.iter_mut().filter(|read| !read.is_lost) {
-            taken = read.batches.pop_front().map(|checked| (read.broker, checked));
+            taken = read.batches.pop_front().map(|checked| (read.id, checked));
         }
         if let Some((broker, checked)) = taken {
             self.same.0 += 1;
@@ -141,7 +141,7 @@ impl Records {
             indexes.into_iter().partition(|&index| front(index) == Some(offset));
         let taken: Vec<(i32, Entry)> = has
             .iter()
-            .filter_map(|&index| Some((reads[index].broker, self.decoded[index].pop_front()?)))
+            .filter_map(|&index| Some((reads[index].id, self.decoded[index].pop_front()?)))
             .collect();
         let Some((_, first)) = taken.first() else { return false };
         if taken.iter().any(|(_, entry)| !is_same(&entry.record, &first.record)) {
@@ -156,7 +156,7 @@ impl Records {
         self.note(first);
         let is_blind = |index: usize| (self.blind[index].0..self.blind[index].1).contains(&offset);
         let lacks: Vec<i32> =
-            lacks.into_iter().filter(|&index| !is_blind(index)).map(|index| reads[index].broker).collect();
+            lacks.into_iter().filter(|&index| !is_blind(index)).map(|index| reads[index].id).collect();
         if !lacks.is_empty() {
             self.track(first, taken.iter().map(|(broker, _)| *broker).collect(), lacks);
         }

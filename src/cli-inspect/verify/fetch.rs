@@ -124,7 +124,7 @@ pub(super) async fn fetch(
     }
 }
 
-async fn fetch_once(
+pub(super) async fn fetch_once(
     cluster: &Cluster,
     broker: BrokerId,
     partition_ref: &PartitionRef,

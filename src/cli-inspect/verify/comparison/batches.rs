@@ -1,16 +1,16 @@
 //! Compares replicas batch by batch. All must have the same batches, byte for byte.
 
-use crate::verify::replicas::read::{Checked, Finding, Kind, Read};
+use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
 
 /// The maximum number of batches described for each replica in a divergence.
 const DESCRIBED_MAX: usize = 3;
 
 /// The comparison state. A divergence is accumulated until the replicas agree again.
 #[derive(Debug, Default)]
-pub(super) struct Batches {
+pub(crate) struct Batches {
     open: Option<Divergence>,
     /// The number and total size of the batches that all replicas share.
-    pub(super) same: (u64, u64),
+    pub(crate) same: (u64, u64),
 }
 
 /// An offset range in which replicas differ, and what each replica has in it.
@@ -31,7 +31,7 @@ impl Divergence {
 
 impl Batches {
     /// Compares as far as all replicas have been read, adding findings to `found`.
-    pub(super) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
+    pub(crate) fn compare(&mut self, reads: &mut [Read], found: &mut Vec<Finding>) {
         loop {
             let went_on = match self.open.take() {
                 Some(open) => self.scan_divergence(open, reads, found),
@@ -44,7 +44,7 @@ impl Batches {
     }
 
     /// Discards the current divergence, before it is read again.
-    pub(super) fn begin_again(&mut self) {
+    pub(crate) fn begin_again(&mut self) {
         self.open = None;
     }
 
@@ -110,7 +110,7 @@ impl Batches {
     }
 
     /// Reports the current divergence, if any, at the end of the partition.
-    pub(super) fn finish(&mut self, reads: &[Read], found: &mut Vec<Finding>) {
+    pub(crate) fn finish(&mut self, reads: &[Read], found: &mut Vec<Finding>) {
         if let Some(open) = self.open.take() {
             found.push(conclude(open, reads));
         }
@@ -127,7 +127,7 @@ fn conclude(open: Divergence, reads: &[Read]) -> Finding {
         _ => held[index].join("; "),
     };
     let there = reads.iter().enumerate().filter(|(index, read)| !read.is_lost || counts[*index] > 0);
-    let held = Finding::group(there.map(|(index, read)| (read.broker, describe(index))));
+    let held = Finding::group(there.map(|(index, read)| (read.id, describe(index))));
     let (kind, what) = match (held.len(), is_damaged) {
         (..2, _) => (Kind::Damage, "a batch is corrupt"),
         (_, true) => (Kind::Difference, "a copy is corrupt"),

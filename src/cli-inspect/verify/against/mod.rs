@@ -1,0 +1,70 @@
+//! `klamm verify --against`: compares the topics of two clusters or log directories, such as a cluster and its backup
+//! or mirror.
+//!
+//! `side.rs` describes each of the two, `copy.rs` tells the copy from the original, `survey.rs` pairs their
+//! partitions, `partition.rs` compares a pair as `reader.rs` reads it, and `report.rs` prints the result.
+
+mod copy;
+mod partition;
+mod reader;
+mod report;
+mod side;
+mod survey;
+
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::output::Output;
+use klamm_types::TopicName;
+use report::Report;
+use side::Side;
+
+/// The default number of partitions compared concurrently. Each buffers about 2 MiB.
+const DEFAULT_CONCURRENCY: usize = 8;
+
+#[derive(Debug)]
+pub(super) struct Options<'a> {
+    pub(super) sides: [Connection; 2],
+    /// `TOPIC`, or `TOPIC=NAME` if the other side has it under another name.
+    pub(super) topics: &'a [String],
+    /// Whether to ignore offsets that only one side has at its start or end.
+    pub(super) overlap: bool,
+    pub(super) timeout: Duration,
+    pub(super) concurrency: Option<usize>,
+    pub(super) json: bool,
+    pub(super) quiet: bool,
+}
+
+pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<Exit> {
+    let named: Vec<[TopicName; 2]> =
+        options.topics.iter().map(|text| parse_names(text)).collect::<Result<_, _>>()?;
+    block_on(2, async {
+        let [one, other] = &options.sides;
+        let sides = [Side::open(one, output).await?, Side::open(other, output).await?];
+        let mut report = Report::new(&sides, options.json, options.quiet);
+        let pairs = survey::survey(&sides, &named, options, &mut report, output).await?;
+        let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");
+        let (mut waiting, mut running) = (pairs.into_iter(), tokio::task::JoinSet::new());
+        loop {
+            while running.len() < options.concurrency.unwrap_or(DEFAULT_CONCURRENCY)
+                && let Some(pair) = waiting.next()
+            {
+                running.spawn(pair.compare(sides.clone(), bar.clone()));
+            }
+            let Some(done) = running.join_next().await else { break };
+            let outcome = done?;
+            bar.suspend(|| report.take(&outcome, output))?;
+        }
+        bar.finish_and_clear();
+        report.conclude(output)
+    })
+}
+
+fn parse_names(text: &str) -> anyhow::Result<[TopicName; 2]> {
+    let (one, other) = text.split_once('=').unwrap_or((text, text));
+    let name = |name| {
+        TopicName::new(name).map_err(|error| usage(format!("{text:?}: '--against' takes topics: {error}")))
+    };
+    Ok([name(one)?, name(other)?])
+}

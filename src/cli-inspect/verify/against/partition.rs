@@ -1,0 +1,233 @@
+//! Compares one partition of both sides, up to the first difference.
+
+use std::ops::Range;
+
+use indicatif::ProgressBar;
+use klamm_record::{ControlKey, ControlType, DecompressionLimits};
+use klamm_types::TopicPartition;
+
+use crate::verify::against::reader::{Reader, Unread};
+use crate::verify::against::side::Side;
+use crate::verify::comparison::Comparison;
+use crate::verify::comparison::read::{Checked, Finding, Kind, Read};
+use crate::verify::fetch::PartitionRef;
+
+/// The ids of the two sides in a [`Finding`].
+const IDS: [i32; 2] = [0, 1];
+
+/// A partition as each side has it.
+#[derive(Debug)]
+pub(super) struct Pair {
+    pub(super) partitions: [PartitionRef; 2],
+    pub(super) ranges: [Range<i64>; 2],
+    pub(super) is_compacted: bool,
+    /// The side that was copied from the other, if that is known.
+    pub(super) copy: Option<usize>,
+    pub(super) overlap: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Outcome {
+    /// As the first side names it.
+    pub(super) partition: TopicPartition,
+    /// The offsets that both sides have.
+    pub(super) common: Range<i64>,
+    pub(super) batches: u64,
+    pub(super) bytes: u64,
+    /// Records before or after `common` that are no difference, and the side that has them.
+    pub(super) surplus: Vec<(usize, Range<i64>)>,
+    pub(super) verdict: Result<(), Stop>,
+}
+
+#[derive(Debug)]
+pub(super) enum Stop {
+    Found(Finding),
+    NotCompared(String),
+}
+
+/// The state of a comparison.
+struct Run<'a> {
+    pair: &'a Pair,
+    sides: &'a [Side; 2],
+    comparison: Comparison,
+    surplus: Vec<(usize, Range<i64>)>,
+}
+
+impl Pair {
+    fn common(&self) -> Range<i64> {
+        let [one, other] = &self.ranges;
+        let start = one.start.max(other.start);
+        start..one.end.min(other.end).max(start)
+    }
+
+    pub(super) fn span(&self) -> u64 {
+        self.common().end.abs_diff(self.common().start)
+    }
+
+    pub(super) async fn compare(self, sides: [Side; 2], bar: ProgressBar) -> Outcome {
+        let comparison = Comparison::new(self.is_compacted);
+        let mut run = Run { pair: &self, sides: &sides, comparison, surplus: Vec::new() };
+        let verdict = run.all(&bar).await;
+        let ((batches, bytes), surplus) = (run.comparison.compared(), run.surplus);
+        let partition = self.partitions[0].partition.clone();
+        Outcome { partition, common: self.common(), batches, bytes, surplus, verdict }
+    }
+}
+
+impl Run<'_> {
+    async fn all(&mut self, bar: &ProgressBar) -> Result<(), Stop> {
+        let (pair, common) = (self.pair, self.pair.common());
+        for (side, range) in pair.ranges.iter().enumerate() {
+            // Each side applies its own retention, but a copy must not have lost what the original still has.
+            let is_difference = !pair.overlap && pair.copy == Some(1 - side);
+            self.only_in(side, range.start..common.start.min(range.end), is_difference).await?;
+        }
+        self.common(bar).await?;
+        for (side, range) in pair.ranges.iter().enumerate() {
+            let other_end = pair.ranges[1 - side].end;
+            self.only_in(side, other_end.max(range.start)..range.end, !pair.overlap).await?;
+        }
+        let [one, other] = &pair.ranges;
+        // A copy that ends before the original starts has missed records, which neither side can show.
+        let missed = one.end.min(other.end)..one.start.max(other.start);
+        if !pair.overlap && !missed.is_empty() {
+            let what = "one log ends before the other starts".to_owned();
+            let held = IDS.iter().zip(&pair.ranges);
+            let held = held
+                .map(|(id, range)| (vec![*id], format!("starts at {}, ends at {}", range.start, range.end)));
+            return Err(difference(missed, what, held.collect()));
+        }
+        Ok(())
+    }
+
+    /// Compares the offsets that both sides have.
+    async fn common(&mut self, bar: &ProgressBar) -> Result<(), Stop> {
+        let common = self.pair.common();
+        let mut readers = [self.open(0, common.start)?, self.open(1, common.start)?];
+        let (mut reads, mut found, mut drawn) = (IDS.map(Read::new), Vec::new(), common.start);
+        while found.is_empty() && !reads.iter().all(|read| read.is_at_end) {
+            let ([one, other], [first, second]) = (&mut readers, &mut reads);
+            let filled = tokio::join!(fill(one, first, common.end), fill(other, second, common.end));
+            for (side, filled) in [filled.0, filled.1].into_iter().enumerate() {
+                filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;
+            }
+            self.comparison.compare(&mut reads, &mut found);
+            let position = readers[0].position.min(readers[1].position).min(common.end);
+            bar.inc(position.abs_diff(std::mem::replace(&mut drawn, position)));
+        }
+        if found.is_empty() {
+            self.look_for_newer(&mut readers, &mut reads, &mut found).await?;
+        }
+        if found.is_empty() {
+            self.comparison.finish(&reads, &mut found);
+        }
+        match (found.into_iter().next(), self.comparison.untracked()) {
+            (Some(first), _) => Err(Stop::Found(first)),
+            (None, 0) => Ok(()),
+            (None, count) => Err(Stop::NotCompared(format!(
+                "one side has compacted away {count} more records than can be tracked"
+            ))),
+        }
+    }
+
+    /// Compaction may have removed a record from one side because of a newer one that only this side has.
+    async fn look_for_newer(
+        &mut self,
+        readers: &mut [Reader; 2],
+        reads: &mut [Read; 2],
+        found: &mut Vec<Finding>,
+    ) -> Result<(), Stop> {
+        for side in 0..2 {
+            if !self.comparison.has_pending() {
+                break;
+            }
+            let ranges =
+                self.sides[side].ranges(std::slice::from_ref(&self.pair.partitions[side].partition)).await;
+            let end = ranges.into_values().flatten().next().map_or(0, |range| range.end);
+            (reads[1 - side].is_lost, reads[side].is_lost, reads[side].is_at_end) = (true, false, false);
+            while self.comparison.has_pending() && !reads[side].is_at_end {
+                let filled = fill(&mut readers[side], &mut reads[side], end).await;
+                filled.map_err(|unread| self.stop(side, readers[side].position, unread))?;
+                self.comparison.compare(reads, found);
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles offsets that only `side` has.
+    async fn only_in(&mut self, side: usize, offsets: Range<i64>, is_difference: bool) -> Result<(), Stop> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        let mut reader = self.open(side, offsets.start)?;
+        let first = loop {
+            let batches =
+                reader.next(offsets.end).await.map_err(|unread| self.stop(side, reader.position, unread))?;
+            if batches.is_empty() {
+                return Ok(());
+            }
+            if let Some(first) = batches.iter().find(|batch| matters_to_consumers(batch)) {
+                break first.base().max(offsets.start);
+            }
+        };
+        if !is_difference {
+            self.surplus.push((side, first..offsets.end));
+            return Ok(());
+        }
+        let held =
+            vec![(vec![IDS[side]], "has them".to_owned()), (vec![IDS[1 - side]], "lacks them".to_owned())];
+        Err(difference(first..offsets.end, "records are on one side only".to_owned(), held))
+    }
+
+    fn open(&self, side: usize, position: i64) -> Result<Reader, Stop> {
+        Reader::open(&self.sides[side].store, &self.pair.partitions[side], position)
+            .map_err(|unread| self.stop(side, position, unread))
+    }
+
+    fn stop(&self, side: usize, offset: i64, unread: Unread) -> Stop {
+        match unread {
+            Unread::Failed(why) => {
+                Stop::NotCompared(format!("{}: offset {offset}: {why}", self.sides[side].name))
+            }
+            Unread::Damaged(why) => Stop::Found(Finding {
+                kind: Kind::Damage,
+                offset,
+                last_offset: offset,
+                what: "no batch can be read here".to_owned(),
+                held: vec![(vec![IDS[side]], why)],
+            }),
+        }
+    }
+}
+
+/// Reads on if all batches so far have been compared.
+async fn fill(reader: &mut Reader, read: &mut Read, end: i64) -> Result<(), Unread> {
+    if read.batches.is_empty() && !read.is_at_end {
+        read.batches = reader.next(end).await?;
+        read.is_at_end = read.batches.is_empty();
+    }
+    Ok(())
+}
+
+fn difference(offsets: Range<i64>, what: String, held: Vec<(Vec<i32>, String)>) -> Stop {
+    Stop::Found(Finding {
+        kind: Kind::Difference,
+        offset: offsets.start,
+        last_offset: offsets.end - 1,
+        what,
+        held,
+    })
+}
+
+/// Whether the batch has records or commits them. Promotion appends only batches that do neither.
+fn matters_to_consumers(checked: &Checked) -> bool {
+    let batch = &checked.batch;
+    if !batch.header.is_control() {
+        return batch.header.record_count > 0;
+    }
+    let Ok(mut records) = batch.records(&DecompressionLimits::default()) else { return true };
+    records.any(|record| {
+        let key = record.map(|record| record.key.as_deref().and_then(ControlKey::parse));
+        key.map_or(true, |key| key.is_some_and(|key| key.kind == ControlType::Commit))
+    })
+}

@@ -1,0 +1,128 @@
+//! One of the two things that are compared: a cluster or a log directory.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::queries::{self, EARLIEST, LATEST};
+use klamm_client::{BrokerError, Cluster, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_storage::reader::CleanupPolicy;
+use klamm_types::{TopicName, TopicPartition, Uuid};
+
+use crate::verify::compacted::compacted;
+
+#[derive(Debug, Clone)]
+pub(super) struct Side {
+    /// The bootstrap servers or the path, as the user gave them.
+    pub(super) name: Arc<str>,
+    pub(super) store: Store,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Store {
+    Cluster(Cluster),
+    Directory(Arc<Directory>),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Topic {
+    /// Zero in a directory, and before Kafka 2.8.
+    pub(super) id: Uuid,
+    pub(super) partitions: i32,
+    pub(super) is_compacted: bool,
+}
+
+/// Each partition's offsets from the log start to the high watermark, or why they are unknown.
+pub(super) type Ranges = BTreeMap<TopicPartition, Result<Range<i64>, String>>;
+
+impl Side {
+    pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
+        Ok(match connection.target()? {
+            Target::Cluster(servers) => {
+                let name = connection.bootstrap.clone().unwrap_or(servers).into();
+                Self { name, store: Store::Cluster(connection.cluster(output).await?) }
+            }
+            Target::Dir(dir) => {
+                let store = Store::Directory(Arc::new(Directory::open(&dir)?));
+                Self { name: dir.display().to_string().into(), store }
+            }
+        })
+    }
+
+    /// Those of the `named` topics that exist, or else all but the coordinators' topics, which are never copied.
+    pub(super) async fn topics(
+        &self,
+        named: &BTreeSet<&str>,
+        output: &mut Output,
+    ) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
+        let mut topics = match &self.store {
+            Store::Cluster(cluster) => topics_of_cluster(cluster, named, output).await,
+            Store::Directory(directory) => topics_of_directory(directory),
+        }
+        .with_context(|| self.name.to_string())?;
+        topics.retain(
+            |name, _| if named.is_empty() { !name.is_internal() } else { named.contains(name.as_str()) },
+        );
+        Ok(topics)
+    }
+
+    pub(super) async fn ranges(&self, partitions: &[TopicPartition]) -> Ranges {
+        let range = |(start, end): (queries::FoundOffset, queries::FoundOffset)| {
+            start.offset.map_or(0, |start| start.0)..end.offset.map_or(0, |end| end.0)
+        };
+        match &self.store {
+            Store::Cluster(cluster) => {
+                let found = queries::bounds_of(cluster, partitions).await.into_iter();
+                found
+                    .map(|(one, bounds)| (one, bounds.map(range).map_err(|error| error.to_string())))
+                    .collect()
+            }
+            Store::Directory(directory) => {
+                let bounds = |one| {
+                    anyhow::Ok((directory.offset_at(one, EARLIEST)?, directory.offset_at(one, LATEST)?))
+                };
+                let of = |one| bounds(one).map(range).map_err(|error| format!("{error:#}"));
+                partitions.iter().map(|one| (one.clone(), of(one))).collect()
+            }
+        }
+    }
+}
+
+async fn topics_of_cluster(
+    cluster: &Cluster,
+    named: &BTreeSet<&str>,
+    output: &mut Output,
+) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
+    let names: Vec<&str> = named.iter().copied().collect();
+    let wanted = if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
+    let metadata = cluster.metadata(wanted).await?;
+    let mut existing = Vec::new();
+    for topic in metadata.topics.values().filter(|topic| topic.error != ErrorCode::UnknownTopicOrPartition) {
+        BrokerError::check(topic.error.code(), || format!("topic {}", topic.name), None)?;
+        existing.push(topic.as_ref());
+    }
+    let compacted = compacted(cluster, &existing, output).await?;
+    let mut topics = BTreeMap::new();
+    for topic in existing {
+        let (partitions, is_compacted) =
+            (topic.partitions.len().try_into()?, compacted.contains(&*topic.name));
+        topics.insert(TopicName::new(&topic.name)?, Topic { id: topic.id, partitions, is_compacted });
+    }
+    Ok(topics)
+}
+
+fn topics_of_directory(directory: &Directory) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
+    let mut topics = BTreeMap::new();
+    for view in directory.topics()? {
+        let name = TopicName::new(&view.topic)?;
+        let partitions = view.partitions.iter().map(|one| one.partition + 1).max().unwrap_or(0);
+        let is_compacted = directory.cleanup_policy(&name) == CleanupPolicy::Compact;
+        topics.insert(name, Topic { id: Uuid::ZERO, partitions, is_compacted });
+    }
+    Ok(topics)
+}

@@ -1,0 +1,113 @@
+//! Pairs the partitions of both sides, and finds the offsets that each has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use anyhow::bail;
+use klamm_cli_base::output::Output;
+use klamm_types::{TopicName, TopicPartition};
+
+use crate::verify::against::partition::Pair;
+use crate::verify::against::report::Report;
+use crate::verify::against::side::{Side, Store, Topic};
+use crate::verify::against::{Options, copy};
+use crate::verify::fetch::PartitionRef;
+
+/// The interval between looks at a cluster that is behind the other side.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+type Topics = [BTreeMap<TopicName, Topic>; 2];
+
+/// Reports the topics and partitions that one side lacks, and returns the others.
+pub(super) async fn survey(
+    sides: &[Side; 2],
+    named: &[[TopicName; 2]],
+    options: &Options<'_>,
+    report: &mut Report,
+    output: &mut Output,
+) -> anyhow::Result<Vec<Pair>> {
+    let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect::<BTreeSet<_>>();
+    let topics = [sides[0].topics(&names(0), output).await?, sides[1].topics(&names(1), output).await?];
+    let copy = copy::find(sides).await?;
+    let wanted: BTreeSet<[TopicName; 2]> = match named {
+        [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect(),
+        named => named.iter().cloned().collect(),
+    };
+    let mut pairs = Vec::new();
+    for names in &wanted {
+        let found = [topics[0].get(&names[0]), topics[1].get(&names[1])];
+        let Some(has) = found.iter().position(Option::is_some) else {
+            bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
+        };
+        let [Some(one), Some(other)] = found else {
+            // A copy keeps topics that were deleted since, and may have topics of its own.
+            let is_difference = !named.is_empty() || (!options.overlap && copy != Some(has));
+            report.topic_only_in(has, &names[has], is_difference, output)?;
+            continue;
+        };
+        if one.partitions != other.partitions && !options.overlap {
+            report.partition_counts(&names[0], [one.partitions, other.partitions], output)?;
+        }
+        pairs.extend((0..one.partitions.min(other.partitions)).map(|number| Pair {
+            partitions: [0, 1].map(|side| partition_ref(&topics, side, &names[side], number)),
+            ranges: [0..0, 0..0],
+            is_compacted: one.is_compacted || other.is_compacted,
+            copy,
+            overlap: options.overlap,
+        }));
+    }
+    for (side, of) in sides.iter().enumerate() {
+        let ranges = of.ranges(&partitions(&pairs, side)).await;
+        let mut readable = Vec::new();
+        for mut pair in pairs {
+            match ranges.get(&pair.partitions[side].partition) {
+                Some(Ok(range)) => {
+                    pair.ranges[side] = range.clone();
+                    readable.push(pair);
+                }
+                Some(Err(why)) => {
+                    report.not_compared(
+                        &pair.partitions[0].partition,
+                        &format!("{}: {why}", of.name),
+                        output,
+                    )?;
+                }
+                None => bail!("{}: no offsets for {}", of.name, pair.partitions[side].partition),
+            }
+        }
+        pairs = readable;
+    }
+    if !options.overlap {
+        for (side, of) in sides.iter().enumerate() {
+            catch_up(of, side, &mut pairs, options.timeout).await;
+        }
+    }
+    Ok(pairs)
+}
+
+fn partition_ref(topics: &Topics, side: usize, name: &TopicName, number: i32) -> PartitionRef {
+    let topic_id = topics[side].get(name).map(|topic| topic.id).unwrap_or_default();
+    PartitionRef { partition: TopicPartition::new(name.clone(), number), topic_id }
+}
+
+fn partitions<'a>(pairs: impl IntoIterator<Item = &'a Pair>, side: usize) -> Vec<TopicPartition> {
+    pairs.into_iter().map(|pair| pair.partitions[side].partition.clone()).collect()
+}
+
+/// Waits for a running mirror to reach the ends that the other side had, until it makes no progress for `timeout`.
+async fn catch_up(of: &Side, side: usize, pairs: &mut [Pair], timeout: Duration) {
+    let Store::Cluster(cluster) = &of.store else { return };
+    let is_behind = |pair: &Pair| pair.ranges[side].end < pair.ranges[1 - side].end;
+    let mut progressed_at = cluster.clock().elapsed();
+    while pairs.iter().any(is_behind) && cluster.clock().elapsed() < progressed_at + timeout {
+        cluster.clock().wait(POLL_INTERVAL).await;
+        let ranges = of.ranges(&partitions(pairs.iter().filter(|pair| is_behind(pair)), side)).await;
+        for pair in pairs.iter_mut() {
+            let Some(Ok(range)) = ranges.get(&pair.partitions[side].partition) else { continue };
+            if range.end > pair.ranges[side].end {
+                pair.ranges[side].end = range.end.min(pair.ranges[1 - side].end);
+                progressed_at = cluster.clock().elapsed();
+            }
+        }
+    }
+}
