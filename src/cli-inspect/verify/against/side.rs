@@ -6,24 +6,26 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{self, EARLIEST, LATEST};
 use klamm_client::{BrokerError, Cluster, Topics};
 use klamm_protocol::ErrorCode;
+use klamm_storage::RealDisk;
 use klamm_storage::reader::CleanupPolicy;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use crate::verify::compacted::compacted;
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct Side {
     /// The bootstrap servers or the path, as the user gave them.
     pub(super) name: Arc<str>,
     pub(super) store: Store,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) enum Store {
     Cluster(Cluster),
     Directory(Arc<Directory>),
@@ -62,7 +64,7 @@ impl Side {
     ) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
         let mut topics = match &self.store {
             Store::Cluster(cluster) => topics_of_cluster(cluster, named, output).await,
-            Store::Directory(directory) => topics_of_directory(directory),
+            Store::Directory(directory) => topics_of_directory(directory, named),
         }
         .with_context(|| self.name.to_string())?;
         topics.retain(
@@ -116,9 +118,18 @@ async fn topics_of_cluster(
     Ok(topics)
 }
 
-fn topics_of_directory(directory: &Directory) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
+fn topics_of_directory(
+    directory: &Directory,
+    named: &BTreeSet<&str>,
+) -> anyhow::Result<BTreeMap<TopicName, Topic>> {
     let mut topics = BTreeMap::new();
-    for view in directory.topics()? {
+    let backup = Backup::open(RealDisk::new(), directory.path())?;
+    // A backup keeps what its source has replaced or deleted, which no other side is expected to have.
+    let is_history = |name: &str| {
+        let listed = backup.as_ref().and_then(|backup| backup.catalog.topics.get(name));
+        listed.is_some_and(|topic| topic.old_line.is_some() || topic.deleted_ms.is_some())
+    };
+    for view in directory.topics()?.into_iter().filter(|view| !named.is_empty() || !is_history(&view.topic)) {
         let name = TopicName::new(&view.topic)?;
         let partitions = view.partitions.iter().map(|one| one.partition + 1).max().unwrap_or(0);
         let is_compacted = directory.cleanup_policy(&name) == CleanupPolicy::Compact;
