@@ -17,6 +17,7 @@ pub mod java_options;
 pub mod named_clusters;
 pub mod output;
 pub mod partitions;
+pub mod programs;
 pub mod providers;
 pub mod queries;
 pub mod quotas;

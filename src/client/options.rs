@@ -86,7 +86,9 @@ impl ClientOptions {
         }
     }
 
-    pub(crate) fn connection_options(&self) -> ConnectionOptions {
+    /// The options for one connection.
+    #[must_use]
+    pub fn connection_options(&self) -> ConnectionOptions {
         ConnectionOptions {
             client_id: self.client_id.as_str().into(),
             connect_timeout: self.connect_timeout,

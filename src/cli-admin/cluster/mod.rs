@@ -4,6 +4,8 @@ mod elect;
 mod features;
 mod nodes;
 mod quorum;
+pub(crate) mod survey;
+mod wait;
 
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
@@ -14,6 +16,7 @@ use klamm_cli_base::output::Output;
 #[command(after_help = "\
 Examples:
   klamm cluster nodes
+  klamm cluster wait
   klamm cluster quorum --json
   klamm cluster features
   klamm cluster elect-leaders
@@ -26,6 +29,7 @@ pub struct Args {
 #[derive(Debug, Subcommand)]
 enum Action {
     Nodes(nodes::Args),
+    Wait(wait::Args),
     Id(nodes::IdArgs),
     Quorum(quorum::Args),
     AddVoter(quorum::AddArgs),
@@ -39,6 +43,7 @@ enum Action {
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Nodes(args) => nodes::show(&args, output),
+        Action::Wait(args) => wait::run(&args, output),
         Action::Id(args) => nodes::show_id(&args, output),
         Action::Quorum(args) => quorum::show(&args, output),
         Action::AddVoter(args) => quorum::add(&args, output),

@@ -1,24 +1,29 @@
 //! `cluster nodes`, `cluster id` and `cluster unregister`.
 
+use std::collections::BTreeMap;
+
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::brokers;
+use klamm_cli_base::brokers::{self, RegisteredBroker};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
-use klamm_client::{BrokerError, Topics};
+use klamm_cli_base::programs::{self, Program};
+use klamm_client::{BrokerError, ClusterMetadata, Topics};
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use serde_json::json;
 
-use super::quorum;
+use super::quorum::{self, Member, Quorum};
 
-/// Show the nodes of the cluster: address, rack, state and role.
+/// Show the nodes of the cluster: address, rack, state, role and program.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 A fenced broker is registered, but down or not ready. Clusters before Kafka 4.0 do not list fenced brokers.
+The program is klamm or kafka. It is unknown if the node does not answer, unless it last registered as klamm.
 
 Exit code 4: with --fail-if-fenced, a broker is fenced.
 
 Examples:
   klamm cluster nodes
+  klamm cluster nodes --programs | grep kafka
   klamm cluster nodes --json | jq 'select(.fenced)'
   klamm cluster nodes --fail-if-fenced || alert")]
 pub(super) struct Args {
@@ -26,7 +31,11 @@ pub(super) struct Args {
     #[arg(long)]
     fail_if_fenced: bool,
 
-    /// Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders
+    /// Add the column PROGRAM, which a terminal always gets
+    #[arg(long)]
+    programs: bool,
+
+    /// Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders, program, version
     #[arg(long)]
     json: bool,
 
@@ -86,59 +95,87 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 None
             }
         };
-        let partitions = || metadata.topics.values().flat_map(|topic| &topic.partitions);
-        let mut table = Table::new([">NODE", "ADDRESS", "RACK", "STATE", "QUORUM", ">REPLICAS", ">LEADERS"]);
-        for broker in registered.values() {
-            let is_it = |id: &klamm_types::BrokerId| id.0 == broker.id;
-            let replicas = partitions().filter(|one| one.replicas.iter().any(is_it)).count();
-            let leaders = partitions().filter(|one| one.leader.as_ref().is_some_and(is_it)).count();
-            let role = quorum.as_ref().and_then(|quorum| quorum.role(broker.id));
-            let state = if broker.is_fenced { "fenced" } else { "active" };
+        let voters = quorum.iter().flat_map(Quorum::voters).map(|voter| (voter.id, voter.address.clone()));
+        let nodes = registered.keys().map(|&id| (id, None)).chain(voters).collect();
+        let programs = programs::of_nodes(&cluster, &nodes).await;
+        let role = |id| quorum.as_ref().and_then(|quorum| quorum.role(id));
+        let brokers = registered.values().map(|broker| Row::of_broker(broker, role(broker.id), &metadata));
+        let members = quorum.iter().flat_map(|quorum| &quorum.nodes);
+        let controllers = members.filter(|node| !registered.contains_key(&node.id)).map(Row::of_controller);
+
+        let shows_programs = args.programs || output.is_terminal();
+        let headings = [">NODE", "ADDRESS", "RACK", "STATE", "QUORUM", ">REPLICAS", ">LEADERS"];
+        let mut table = Table::new(headings.into_iter().chain(shows_programs.then_some("PROGRAM")));
+        let mut by_program: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for Row { id, mut object, cells } in brokers.chain(controllers) {
+            let program = programs.get(&id);
             if args.json {
-                output.json(&json!({
-                    "node": broker.id,
-                    "host": broker.host,
-                    "port": broker.port,
-                    "rack": broker.rack,
-                    "state": state,
-                    "fenced": broker.is_fenced,
-                    "quorum": role,
-                    "replicas": replicas,
-                    "leaders": leaders,
-                }))?;
+                object["program"] = json!(program.map(Program::name));
+                object["version"] = json!(program.and_then(Program::version));
+                output.json(&object)?;
                 continue;
             }
-            table.row([
-                broker.id.to_string(),
-                format!("{}:{}", broker.host, broker.port),
-                broker.rack.clone().unwrap_or_default(),
-                state.to_owned(),
-                role.unwrap_or_default().to_owned(),
-                replicas.to_string(),
-                leaders.to_string(),
-            ]);
-        }
-        // Controllers that are not brokers.
-        for node in quorum.iter().flat_map(|quorum| &quorum.nodes) {
-            if registered.contains_key(&node.id) {
-                continue;
-            }
-            if args.json {
-                output.json(&json!({ "node": node.id, "state": "controller", "quorum": node.role }))?;
-                continue;
-            }
-            let address = node.address.clone().unwrap_or_default();
-            let cells = [node.id.to_string(), address, String::new(), "controller".to_owned()];
-            let rest = [node.role.to_owned(), String::new(), String::new()];
-            table.row(cells.into_iter().chain(rest));
+            let program = program.map_or_else(|| "unknown".to_owned(), ToString::to_string);
+            by_program.entry(program.clone()).or_default().push(id.to_string());
+            table.row(cells.into_iter().chain(shows_programs.then_some(program)));
         }
         output.table(&table)?;
         if !args.json {
             output.info(format_args!("cluster {cluster_id}"));
         }
+        if !shows_programs && by_program.len() > 1 {
+            let lists = by_program.iter().map(|(program, ids)| format!("{program} on {}", ids.join(",")));
+            output.info(format_args!("programs: {}", lists.collect::<Vec<_>>().join("; ")));
+        }
         let is_any_fenced = registered.values().any(|broker| broker.is_fenced);
         Ok(if args.fail_if_fenced && is_any_fenced { Exit::Condition } else { Exit::Done })
     })
+}
+
+/// A node as JSON and as text, without its program.
+struct Row {
+    id: i32,
+    object: serde_json::Value,
+    cells: [String; 7],
+}
+
+impl Row {
+    fn of_broker(broker: &RegisteredBroker, role: Option<&str>, metadata: &ClusterMetadata) -> Self {
+        let partitions = || metadata.topics.values().flat_map(|topic| &topic.partitions);
+        let is_it = |id: &klamm_types::BrokerId| id.0 == broker.id;
+        let replicas = partitions().filter(|one| one.replicas.iter().any(is_it)).count();
+        let leaders = partitions().filter(|one| one.leader.as_ref().is_some_and(is_it)).count();
+        let state = if broker.is_fenced { "fenced" } else { "active" };
+        let object = json!({
+            "node": broker.id,
+            "host": broker.host,
+            "port": broker.port,
+            "rack": broker.rack,
+            "state": state,
+            "fenced": broker.is_fenced,
+            "quorum": role,
+            "replicas": replicas,
+            "leaders": leaders,
+        });
+        let cells = [
+            broker.id.to_string(),
+            format!("{}:{}", broker.host, broker.port),
+            broker.rack.clone().unwrap_or_default(),
+            state.to_owned(),
+            role.unwrap_or_default().to_owned(),
+            replicas.to_string(),
+            leaders.to_string(),
+        ];
+        Self { id: broker.id, object, cells }
+    }
+
+    /// A controller that is not a broker.
+    fn of_controller(node: &Member) -> Self {
+        let object = json!({ "node": node.id, "state": "controller", "quorum": node.role });
+        let (id, address) = (node.id.to_string(), node.address.clone().unwrap_or_default());
+        let cells = [&id, &address, "", "controller", node.role, "", ""].map(str::to_owned);
+        Self { id: node.id, object, cells }
+    }
 }
 
 pub(super) fn show_id(args: &IdArgs, output: &mut Output) -> anyhow::Result<Exit> {

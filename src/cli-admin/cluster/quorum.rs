@@ -1,6 +1,6 @@
 //! `cluster quorum`, `cluster add-voter` and `cluster remove-voter`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -124,11 +124,11 @@ impl FromStr for Endpoint {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Member {
-    pub(super) id: i32,
+pub(crate) struct Member {
+    pub(crate) id: i32,
     /// `leader`, `voter` or `observer`.
     pub(super) role: &'static str,
-    pub(super) address: Option<String>,
+    pub(crate) address: Option<String>,
     directory: Option<Uuid>,
     end_offset: Option<i64>,
     last_fetch_ms: Option<i64>,
@@ -137,7 +137,7 @@ pub(super) struct Member {
 
 /// The quorum as its leader reports it.
 #[derive(Debug, Clone)]
-pub(super) struct Quorum {
+pub(crate) struct Quorum {
     leader_epoch: i32,
     high_watermark: i64,
     pub(super) nodes: Vec<Member>,
@@ -146,6 +146,24 @@ pub(super) struct Quorum {
 impl Quorum {
     pub(super) fn role(&self, id: i32) -> Option<&'static str> {
         self.nodes.iter().find(|node| node.id == id).map(|node| node.role)
+    }
+
+    /// The voters, including the leader.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.nodes.iter().filter(|node| node.role != "observer")
+    }
+
+    /// The followers that have not fetched since `before`, or have not reached its high watermark.
+    pub(super) fn voters_idle_since(&self, before: &Self) -> BTreeSet<i32> {
+        let has_fetched = |voter: &Member| {
+            let earlier = before.voters().find(|earlier| earlier.id == voter.id);
+            voter.last_fetch_ms.is_some() && voter.last_fetch_ms != earlier.and_then(|it| it.last_fetch_ms)
+        };
+        let follows = |voter: &Member| has_fetched(voter) && voter.end_offset >= Some(before.high_watermark);
+        self.voters()
+            .filter(|voter| voter.role != "leader" && !follows(voter))
+            .map(|voter| voter.id)
+            .collect()
     }
 
     fn leader(&self) -> Option<&Member> {

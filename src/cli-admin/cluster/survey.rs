@@ -1,0 +1,333 @@
+//! Examines whether a cluster is at rest, and what stopping one of its nodes would interrupt.
+//!
+//! The metadata lists a killed broker as in sync until its session ends, so every broker is asked for its own view, and
+//! every voter must be seen to fetch. A restarted broker answers only once it is unfenced, and its view is then newer
+//! than its own removal from the ISRs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::{brokers, queries};
+use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_types::BrokerId;
+use tokio::task::JoinSet;
+
+use super::quorum::{self, Quorum};
+use crate::reassign::ongoing_reassignments;
+
+/// How long a voter may take to fetch again. An idle one fetches every 500 ms.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(150);
+/// How many names a message lists.
+const NAMES_MAX: usize = 5;
+const TOPIC_RESOURCE: i8 = 2;
+const TOPICS_PER_REQUEST: usize = 500;
+
+/// Something that makes it unsafe to stop a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Obstacle {
+    /// `broker 2`, `quorum`, `partitions` …
+    pub subject: String,
+    pub found: String,
+    pub remedy: String,
+}
+
+impl Obstacle {
+    pub(super) fn new(subject: impl Display, found: impl Display, remedy: impl Display) -> Self {
+        Self { subject: subject.to_string(), found: found.to_string(), remedy: remedy.to_string() }
+    }
+}
+
+/// The first few of `names`, and how many more there are.
+pub(crate) fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
+    let mut names = names.into_iter();
+    let first: Vec<String> = names.by_ref().take(NAMES_MAX).map(|name| name.to_string()).collect();
+    match names.count() {
+        0 => first.join(", "),
+        more => format!("{} and {more} more", first.join(", ")),
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub metadata: Arc<ClusterMetadata>,
+    /// The registered brokers.
+    pub brokers: BTreeSet<i32>,
+    /// `None` if the quorum could not be described.
+    pub quorum: Option<Quorum>,
+    /// The voters that are not following the leader.
+    lagging_voters: BTreeSet<i32>,
+    /// What passes once every node runs and has caught up.
+    pub obstacles: Vec<Obstacle>,
+}
+
+impl Survey {
+    /// Fails if no broker answers, or on an error that waiting does not cure, such as a missing permission.
+    pub(crate) async fn take(cluster: &Cluster) -> Result<Self, ClientError> {
+        let metadata = cluster.metadata(Topics::All).await?;
+        let (_, registered) = brokers::registered(cluster).await?;
+        let mut survey = Self {
+            metadata,
+            brokers: registered.keys().copied().collect(),
+            quorum: None,
+            lagging_voters: BTreeSet::new(),
+            obstacles: Vec::new(),
+        };
+        survey.watch_voters(cluster).await?;
+        survey.ask_brokers(cluster).await?;
+        match ongoing_reassignments(cluster).await {
+            Ok(ongoing) if ongoing.is_empty() => {}
+            Ok(ongoing) => survey.obstacles.push(Obstacle::new(
+                "reassignment",
+                format_args!("being reassigned: {}", some_of(ongoing)),
+                "let it finish, or end it with 'klamm reassign cancel'",
+            )),
+            // The quorum's obstacle says why the controller does not answer.
+            Err(_) if survey.quorum.is_none() => {}
+            Err(error) => survey.note("reassignment", error, "check that the controllers are running")?,
+        }
+        Ok(survey)
+    }
+
+    /// Records a retriable error as an obstacle, and returns any other.
+    fn note(&mut self, subject: &str, error: ClientError, remedy: &str) -> Result<(), ClientError> {
+        if !may_pass(&error) {
+            return Err(error);
+        }
+        self.obstacles.push(Obstacle::new(subject, error, remedy));
+        Ok(())
+    }
+
+    async fn watch_voters(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
+        let (quorum, lagging) = match lagging_voters(cluster).await {
+            Ok(seen) => seen,
+            Err(error) => return self.note("quorum", error, "start a majority of the voters"),
+        };
+        for id in &lagging {
+            let found = "it has not caught up with the quorum's leader";
+            self.obstacles.push(Obstacle::new(format_args!("voter {id}"), found, start_it(*id)));
+        }
+        (self.quorum, self.lagging_voters) = (Some(quorum), lagging);
+        Ok(())
+    }
+
+    async fn ask_brokers(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
+        let metadata = Arc::clone(&self.metadata);
+        // Clusters before Kafka 4.0 name a fenced broker only as a replica.
+        let replicas = partitions(&metadata).flat_map(|(_, partition)| &partition.replicas);
+        self.brokers.extend(replicas.map(|id| id.0));
+        let mut asked = JoinSet::new();
+        for &id in &self.brokers {
+            if metadata.brokers.contains_key(&BrokerId(id)) {
+                let cluster = cluster.clone();
+                asked.spawn(async move { (id, view_of(&cluster, BrokerId(id)).await) });
+            } else {
+                let remedy = format!(
+                    "{}; if it is gone for good, move its replicas away and run 'klamm cluster unregister {id}'",
+                    start_it(id)
+                );
+                self.obstacles.push(Obstacle::new(format_args!("broker {id}"), "it is fenced", remedy));
+            }
+        }
+        let mut unsettled = Unsettled::of(&metadata);
+        for (id, view) in asked.join_all().await.into_iter().collect::<BTreeMap<_, _>>() {
+            match view {
+                Ok(mut view) => {
+                    unsettled.leaderless.append(&mut view.leaderless);
+                    unsettled.under_replicated.append(&mut view.under_replicated);
+                }
+                Err(error) => self.note(&format!("broker {id}"), error, &start_it(id))?,
+            }
+        }
+        for (names, state) in
+            [(unsettled.leaderless, "without a leader"), (unsettled.under_replicated, "not in sync")]
+        {
+            if !names.is_empty() {
+                let remedy = "start the brokers of their replicas, and run 'klamm cluster wait'";
+                let found = format!("{state}: {}", some_of(names));
+                self.obstacles.push(Obstacle::new("partitions", found, remedy));
+            }
+        }
+        Ok(())
+    }
+
+    /// What would be unavailable while `node` is stopped, or, for `None`, while some one node is.
+    pub(crate) fn interruptions(&self, node: Option<i32>, configs: &TopicConfigs) -> Vec<Obstacle> {
+        let is_stopped = |id: i32| node.is_none_or(|node| node == id);
+        let (mut offline, mut read_only) = (Vec::new(), Vec::new());
+        for (topic, partition) in partitions(&self.metadata) {
+            if !partition.in_sync.iter().any(|id| is_stopped(id.0)) {
+                continue;
+            }
+            let required = configs.get(topic).and_then(|configs| configs.get("min.insync.replicas"));
+            let required = required.and_then(|config| config.parse().ok()).unwrap_or(1);
+            match partition.in_sync.len() - 1 {
+                0 => offline.push(format!("{topic}-{}", partition.partition)),
+                left if left < required => read_only.push(format!("{topic}-{}", partition.partition)),
+                _ => {}
+            }
+        }
+        let mut found = Vec::new();
+        if !offline.is_empty() {
+            let why = format!("offline during the stop, with no other replica in sync: {}", some_of(offline));
+            found.push(Obstacle::new("partitions", why, "add replicas with 'klamm reassign'"));
+        }
+        if !read_only.is_empty() {
+            let why = format!(
+                "below min.insync.replicas during the stop, so that writes with acks=all fail: {}",
+                some_of(read_only)
+            );
+            let remedy = "add replicas with 'klamm reassign', or lower min.insync.replicas";
+            found.push(Obstacle::new("partitions", why, remedy));
+        }
+        let voters: Vec<i32> = self.quorum.iter().flat_map(Quorum::voters).map(|voter| voter.id).collect();
+        let following: Vec<&i32> = voters.iter().filter(|id| !self.lagging_voters.contains(id)).collect();
+        if following.iter().any(|id| is_stopped(**id)) && following.len() - 1 <= voters.len() / 2 {
+            let why = format!(
+                "no majority during the stop: {} of {} voters would be left",
+                following.len() - 1,
+                voters.len()
+            );
+            let remedy = "have at least three voters, all of them running: see 'klamm cluster add-voter'";
+            found.push(Obstacle::new("quorum", why, remedy));
+        }
+        found
+    }
+
+    /// Fails if a broker has a topic that the metadata hides from this user, because its replicas went unexamined.
+    pub(crate) async fn check_complete(&self, cluster: &Cluster) -> Result<(), ClientError> {
+        let mut unlisted = BTreeSet::new();
+        for &broker in self.metadata.brokers.keys() {
+            let directories = match queries::log_dirs(cluster, broker, None).await {
+                // The broker is among the obstacles.
+                Err(error) if may_pass(&error) && !self.obstacles.is_empty() => continue,
+                directories => directories?,
+            };
+            let replicas = directories.iter().flat_map(|directory| &directory.replicas);
+            let topics = replicas.map(|replica| replica.partition.topic.as_str());
+            unlisted.extend(topics.filter(|it| !self.metadata.topics.contains_key(*it)).map(str::to_owned));
+        }
+        if unlisted.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<&str> = unlisted.iter().map(String::as_str).collect();
+        let named = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
+        let code = ErrorCode::TopicAuthorizationFailed;
+        match named.topics.values().find(|topic| topic.error == code) {
+            None => Ok(()),
+            Some(topic) => {
+                let message = Some("this command needs the permission to describe every topic".to_owned());
+                Err(BrokerError { code, about: format!("topic {}", topic.name), message }.into())
+            }
+        }
+    }
+}
+
+/// Whether `error` can be the passing result of a restart.
+pub(super) fn may_pass(error: &ClientError) -> bool {
+    error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_))
+}
+
+fn start_it(id: i32) -> String {
+    format!("start node {id} if it is stopped, and run 'klamm cluster wait'")
+}
+
+fn partitions(metadata: &ClusterMetadata) -> impl Iterator<Item = (&str, &PartitionMetadata)> {
+    let topics = metadata.topics.values();
+    topics.flat_map(|topic| topic.partitions.iter().map(|partition| (topic.name.as_str(), partition)))
+}
+
+/// The partitions that one broker does not see at full strength.
+struct Unsettled {
+    leaderless: BTreeSet<String>,
+    under_replicated: BTreeSet<String>,
+}
+
+impl Unsettled {
+    fn of(metadata: &ClusterMetadata) -> Self {
+        let named = |is_it: fn(&PartitionMetadata) -> bool| {
+            let found = partitions(metadata).filter(|(_, partition)| is_it(partition));
+            found.map(|(topic, partition)| format!("{topic}-{}", partition.partition)).collect()
+        };
+        Self {
+            leaderless: named(|it| it.leader.is_none()),
+            under_replicated: named(|it| it.leader.is_some() && it.in_sync.len() < it.replicas.len()),
+        }
+    }
+}
+
+/// Asks `broker` itself. Fails while it is loading a group or transaction coordinator.
+async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, ClientError> {
+    let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
+    let metadata = ClusterMetadata::new(&cluster.send(broker, &request).await?);
+    if !metadata.brokers.contains_key(&broker) {
+        return Err(ClientError::NoSuchBroker(broker));
+    }
+    // The filters keep the responses short.
+    let request = ListGroupsRequest { states_filter: vec!["Dead".into()], ..Default::default() };
+    let response = cluster.send(broker, &request).await?;
+    BrokerError::check(response.error_code, || "its group coordinator".to_owned(), None)?;
+    let request = ListTransactionsRequest { producer_id_filters: vec![i64::MAX], ..Default::default() };
+    let response = cluster.send(broker, &request).await?;
+    BrokerError::check(response.error_code, || "its transaction coordinator".to_owned(), None)?;
+    Ok(Unsettled::of(&metadata))
+}
+
+/// The quorum, and the voters that have not fetched up to its high watermark since this call began.
+async fn lagging_voters(cluster: &Cluster) -> Result<(Quorum, BTreeSet<i32>), ClientError> {
+    let deadline = cluster.clock().elapsed() + FETCH_TIMEOUT;
+    let before = quorum::describe(cluster).await?;
+    let mut now = before.clone();
+    loop {
+        let lagging = now.voters_idle_since(&before);
+        if lagging.is_empty() || cluster.clock().elapsed() >= deadline {
+            return Ok((now, lagging));
+        }
+        cluster.clock().wait(FETCH_POLL_INTERVAL).await;
+        now = quorum::describe(cluster).await?;
+    }
+}
+
+/// By topic and key.
+pub(crate) type TopicConfigs = BTreeMap<String, BTreeMap<String, String>>;
+
+/// `min.insync.replicas` and the keys that are set on each topic, as `broker` or any broker sees them.
+pub(crate) async fn topic_configs(
+    cluster: &Cluster,
+    broker: Option<BrokerId>,
+    metadata: &ClusterMetadata,
+) -> Result<TopicConfigs, ClientError> {
+    const SET_ON_TOPIC: i8 = 1;
+    let names: Vec<&String> = metadata.topics.keys().collect();
+    let mut found = TopicConfigs::new();
+    for names in names.chunks(TOPICS_PER_REQUEST) {
+        let resources = names.iter().map(|name| DescribeConfigsResource {
+            resource_type: TOPIC_RESOURCE,
+            resource_name: name.as_str().into(),
+            configuration_keys: None,
+            ..Default::default()
+        });
+        for result in queries::configs(cluster, broker, resources.collect(), false).await? {
+            if result.error_code == ErrorCode::UnknownTopicOrPartition.code() {
+                continue;
+            }
+            let about = || format!("the configuration of topic {}", result.resource_name);
+            BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+            let values = result.configs.iter().filter_map(|config| {
+                let is_set = config.config_source == SET_ON_TOPIC;
+                let value =
+                    config.value.as_ref().filter(|_| is_set || config.name == "min.insync.replicas")?;
+                Some((config.name.to_string(), value.to_string()))
+            });
+            found.insert(result.resource_name.to_string(), values.collect());
+        }
+    }
+    Ok(found)
+}

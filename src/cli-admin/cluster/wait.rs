@@ -1,0 +1,165 @@
+//! `cluster wait`.
+
+use std::time::Duration;
+
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::output::Output;
+use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
+use klamm_observe::printable;
+use klamm_types::print_duration;
+use serde_json::json;
+
+use super::survey::{Obstacle, Survey, may_pass, topic_configs};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
+const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(5);
+
+/// Wait until it is safe to stop the next node.
+///
+/// That is when every broker is unfenced and answers, every replica is in sync, every voter has caught up with the
+/// quorum's leader, the group and transaction coordinators are loaded, and no partition is being reassigned. Partitions or
+/// a quorum that are too small to lose a node get a warning.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("timeout", |timeout| timeout.default_value("10m").help("Exit with 4 if it is not safe after this time")),
+    after_help = "\
+Exit code 4: it is still not safe after --timeout.
+
+Examples:
+  klamm cluster wait -b kafka1:9092,kafka2:9092,kafka3:9092
+  klamm cluster wait --timeout 1h && ssh kafka2 systemctl restart klamm
+  klamm cluster wait --timeout 0 --json      # checks once"
+)]
+pub(super) struct Args {
+    /// Print one JSON object at the end: safe, waited_ms, waiting_for, warnings
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Polls a cluster, which may be unreachable at first.
+struct Poller {
+    bootstrap: Bootstrap,
+    options: ClientOptions,
+    cluster: Option<Cluster>,
+}
+
+/// The result of one poll.
+#[derive(Default)]
+struct State {
+    obstacles: Vec<Obstacle>,
+    /// What waiting does not cure; known only once there are no obstacles.
+    warnings: Vec<Obstacle>,
+}
+
+impl Poller {
+    async fn poll(&mut self) -> Result<State, ClientError> {
+        let cluster = match &mut self.cluster {
+            Some(cluster) => cluster,
+            none => none.insert(Cluster::connect(self.bootstrap.clone(), self.options.clone()).await?),
+        };
+        let survey = Survey::take(cluster).await?;
+        if !survey.obstacles.is_empty() {
+            return Ok(State { obstacles: survey.obstacles, ..State::default() });
+        }
+        survey.check_complete(cluster).await?;
+        let warnings = match topic_configs(cluster, None, &survey.metadata).await {
+            Ok(configs) => survey.interruptions(None, &configs),
+            Err(error) if may_pass(&error) => return Err(error),
+            Err(error) => {
+                let found = format!("min.insync.replicas was not checked: {error}");
+                vec![Obstacle::new(
+                    "partitions",
+                    found,
+                    "allow this user to describe the topics' configurations",
+                )]
+            }
+        };
+        Ok(State { warnings, ..State::default() })
+    }
+}
+
+pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let Target::Cluster(list) = args.connection.target()? else {
+        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
+    };
+    let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let timeout = args.connection.timeout.time;
+    let mut options = args.connection.client_config(output)?.client;
+    let request_timeout = timeout.clamp(REQUEST_TIMEOUT_MIN, REQUEST_TIMEOUT_MAX);
+    (options.bootstrap_timeout, options.connect_timeout) = (request_timeout, request_timeout);
+    options.limit(request_timeout);
+    block_on(0, async {
+        let clock = options.clock.clone();
+        let mut poller = Poller { bootstrap, options, cluster: None };
+        let start = clock.elapsed();
+        let bar = output.progress_lines().add(Output::bar_of("{spinner} {elapsed} {wide_msg}", ""));
+        bar.enable_steady_tick(POLL_INTERVAL);
+        let mut subjects_told = Vec::new();
+        let state = loop {
+            let polled = poller.poll().await;
+            let is_over = clock.elapsed() - start >= timeout;
+            let state = match polled {
+                Ok(state) => state,
+                Err(error) if may_pass(&error) && !(is_over && poller.cluster.is_none()) => {
+                    let obstacle = Obstacle::new("cluster", error, "start the brokers");
+                    State { obstacles: vec![obstacle], ..State::default() }
+                }
+                Err(error) => {
+                    bar.finish_and_clear();
+                    return Err(error.into());
+                }
+            };
+            if state.obstacles.is_empty() || is_over {
+                break state;
+            }
+            let reasons: Vec<String> =
+                state.obstacles.iter().map(|it| format!("{} ({})", it.subject, it.found)).collect();
+            let message = format!("waiting for {}", reasons.join(", "));
+            let subjects: Vec<String> = state.obstacles.into_iter().map(|it| it.subject).collect();
+            if !bar.is_hidden() {
+                bar.set_message(printable(&message).into_owned());
+            } else if subjects != subjects_told {
+                output.info(message);
+                subjects_told = subjects;
+            }
+            clock.wait(POLL_INTERVAL).await;
+        };
+        bar.finish_and_clear();
+        report(&state, clock.elapsed() - start, args.json, output)
+    })
+}
+
+fn report(state: &State, waited: Duration, is_json: bool, output: &mut Output) -> anyhow::Result<Exit> {
+    let is_safe = state.obstacles.is_empty();
+    let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
+    if is_json {
+        let objects = |obstacles: &[Obstacle]| -> Vec<_> {
+            let object =
+                |it: &Obstacle| json!({ "subject": it.subject, "found": it.found, "remedy": it.remedy });
+            obstacles.iter().map(object).collect()
+        };
+        output.json(&json!({
+            "safe": is_safe,
+            "waited_ms": waited_ms,
+            "waiting_for": objects(&state.obstacles),
+            "warnings": objects(&state.warnings),
+        }))?;
+    } else {
+        for Obstacle { subject, found, remedy } in state.obstacles.iter().chain(&state.warnings) {
+            output.warn(format_args!("{subject}: {found}; {remedy}"));
+        }
+        let waited = print_duration(Duration::from_millis(waited_ms));
+        match (is_safe, state.warnings.is_empty()) {
+            (true, true) => output.info("it is safe to stop the next node"),
+            (true, false) => output.info("every node has caught up"),
+            (false, _) => output.error(format_args!("after {waited} it is still not safe to stop a node")),
+        }
+    }
+    Ok(if is_safe { Exit::Done } else { Exit::Condition })
+}
