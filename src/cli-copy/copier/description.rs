@@ -180,7 +180,10 @@ pub struct Omission {
 pub enum OmissionKind {
     Topic,
     Setting,
+    /// All settings of a topic.
+    TopicSettings,
     Group,
+    GroupSettings,
     Acl,
     Quota,
     User,
@@ -204,6 +207,10 @@ impl fmt::Display for Omission {
             OmissionKind::Topic => "topic",
             OmissionKind::Setting => "setting",
             OmissionKind::Group => "group",
+            OmissionKind::GroupSettings => "group setting",
+            OmissionKind::TopicSettings => {
+                return write!(f, "the settings of topic {} are not copied: {}", self.name, self.reason);
+            }
             OmissionKind::Acl => "ACL",
             OmissionKind::Quota => "quota",
             OmissionKind::User => "user",

@@ -1,9 +1,10 @@
 //! What a copy has achieved, and the exit code that follows from it.
 
-use std::fmt;
+use std::{fmt, io};
 
 use klamm_cli_base::exit::Exit;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_cli_base::output::{Output, Table};
+use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
 use serde::{Deserialize, Serialize};
 
 use super::{Omission, text};
@@ -12,7 +13,7 @@ use super::{Omission, text};
 pub struct Report {
     /// Whether every partition has reached the end that it had at the start of the round.
     pub complete: bool,
-    /// Whether a signal ended the copy.
+    /// Whether a signal ended the copy. SIGTERM is the regular end of a copy that follows, and does not count there.
     pub interrupted: bool,
     /// Copied since the copier started. Transaction markers count as records.
     pub records: u64,
@@ -42,7 +43,7 @@ pub struct PartitionReport {
     pub bytes: u64,
     /// The number of offsets that remain.
     pub lag: Option<i64>,
-    /// The age of the last copied batch while offsets remain, otherwise 0.
+    /// The time since the copy was last complete or, if shorter, the age of its last batch. 0 if no offsets remain.
     pub lag_ms: Option<i64>,
     /// Why the partition has stopped.
     pub error: Option<String>,
@@ -88,12 +89,57 @@ impl Report {
             Exit::Failed
         } else if !self.gaps.is_empty() {
             Exit::Damage
-        } else if self.complete || is_following {
-            Exit::Done
-        } else if self.interrupted {
+        } else if self.interrupted && (is_following || !self.complete) {
             Exit::Interrupted
         } else {
-            Exit::Failed
+            Exit::failed_if(!self.complete && !is_following)
         }
+    }
+
+    /// Prints one row for each topic. Errors, gaps and omissions were printed when they were found.
+    pub fn print(&self, json: bool, output: &mut Output) -> io::Result<()> {
+        if json {
+            return output.json(self);
+        }
+        let mut table = Table::new(["TOPIC", ">PARTITIONS", ">COPIED", ">LAG", ">BEHIND", "STATE"]);
+        for topic in self.partitions.chunk_by(|one, other| one.topic == other.topic) {
+            let name = &topic[0].topic;
+            let state = if topic.iter().any(|partition| partition.error.is_some()) {
+                "stopped"
+            } else if self.gaps.iter().any(|gap| gap.topic == *name) {
+                "gap"
+            } else if topic.iter().all(|partition| partition.complete) {
+                "complete"
+            } else {
+                "incomplete"
+            };
+            let lag: Option<i64> = topic.iter().map(|partition| partition.lag).sum();
+            table.row([
+                name.to_string(),
+                topic.len().to_string(),
+                topic.iter().map(|partition| partition.records).sum::<u64>().to_string(),
+                lag.map(|lag| lag.to_string()).unwrap_or_default(),
+                topic.iter().filter_map(|partition| partition.lag_ms).max().map(lag_text).unwrap_or_default(),
+                state.to_owned(),
+            ]);
+        }
+        output.table(&table)?;
+        output.info(format_args!(
+            "copied {} ({}) and the offsets of {} in {}",
+            plural(self.records, "record"),
+            ByteSize(self.bytes),
+            plural(self.groups, "group"),
+            print_duration(std::time::Duration::from_millis(self.elapsed_ms)),
+        ));
+        Ok(())
+    }
+}
+
+/// A lag in whole seconds, rounded up.
+#[must_use]
+pub fn lag_text(lag_ms: i64) -> String {
+    match lag_ms.saturating_add(999) / 1_000 {
+        ..=0 => "0s".to_owned(),
+        seconds => print_duration(duration_of_ms(seconds * 1_000)),
     }
 }

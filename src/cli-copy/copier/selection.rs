@@ -39,6 +39,12 @@ impl Selection {
         is_wanted && !topic.is_internal() && !self.exclude.iter().any(|pattern| matches(pattern, name))
     }
 
+    /// The patterns with `*` that match none of `topics`.
+    pub fn unmatched(&self, topics: &[&TopicName]) -> Vec<&String> {
+        let is_unmatched = |pattern: &&String| !topics.iter().any(|topic| matches(pattern, topic.as_str()));
+        self.topics.iter().filter(|pattern| pattern.contains('*')).filter(is_unmatched).collect()
+    }
+
     /// The topics that were given by their whole names, and so have to exist.
     pub fn named(&self) -> impl Iterator<Item = TopicName> {
         self.topics.iter().filter_map(|name| TopicName::new(name).ok()).filter(|name| self.includes(name))

@@ -58,7 +58,7 @@ pub(super) async fn classify(
 
 /// Whether an offset is below the leader's local log start offset. A leader too old to report that has no tiered
 /// storage.
-pub(crate) async fn is_remote(
+pub async fn is_remote(
     cluster: &Cluster,
     partition: &TopicPartition,
     offset: i64,

@@ -1,0 +1,103 @@
+//! Reads ACLs and quotas, and lists the users, whose credentials no client can read.
+
+use klamm_cli_base::denial::not_authorized_message;
+use klamm_cli_base::quotas;
+use klamm_client::{BrokerError, ClientError, Cluster, ConnectionError};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
+use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
+
+use crate::copier::{Acl, Fault, Omission, OmissionKind, Quota};
+
+/// Matches every resource type, pattern type, operation or permission type.
+const ANY: i8 = 1;
+
+pub(super) async fn read(
+    cluster: &Cluster,
+    omissions: &mut Vec<Omission>,
+) -> anyhow::Result<(Option<Vec<Acl>>, Option<Vec<Quota>>)> {
+    let acls = or_omitted(cluster, read_acls(cluster).await, OmissionKind::Acl, omissions)?;
+    let quotas = or_omitted(cluster, read_quotas(cluster).await, OmissionKind::Quota, omissions)?;
+    let users = or_omitted(cluster, read_users(cluster).await, OmissionKind::User, omissions)?;
+    let why = "brokers do not return SCRAM credentials; create it in the target with 'klamm users'";
+    omissions
+        .extend(users.into_iter().flatten().map(|user| Omission::warning(OmissionKind::User, user, why)));
+    Ok((acls, quotas))
+}
+
+/// Turns a refusal into an omission. A transient error fails the description, which is read again.
+fn or_omitted<T>(
+    cluster: &Cluster,
+    outcome: anyhow::Result<T>,
+    kind: OmissionKind,
+    omissions: &mut Vec<Omission>,
+) -> anyhow::Result<Option<T>> {
+    let error = match outcome {
+        Ok(found) => return Ok(Some(found)),
+        Err(error) if Fault::is_transient(&error) => return Err(error),
+        Err(error) => error,
+    };
+    let why = if error
+        .downcast_ref()
+        .is_some_and(|error: &BrokerError| error.code == ErrorCode::ClusterAuthorizationFailed)
+    {
+        let right = if kind == OmissionKind::Quota { "describe-configs" } else { "describe" };
+        not_authorized_message(cluster.options(), right, "cluster")
+    } else if matches!(
+        error.downcast_ref(),
+        Some(ClientError::Connection(ConnectionError::UnsupportedVersion { .. }))
+    ) {
+        "the source is too old to list them".to_owned()
+    } else {
+        error.to_string()
+    };
+    omissions.push(Omission::warning(kind, "", why));
+    Ok(None)
+}
+
+async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
+    let request = DescribeAclsRequest {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: None,
+        host_filter: None,
+        operation: ANY,
+        permission_type: ANY,
+        ..Default::default()
+    };
+    let response = cluster.any(&request).await?;
+    if ErrorCode::from_wire(response.error_code) != ErrorCode::SecurityDisabled {
+        BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
+    }
+    let mut acls = Vec::new();
+    for resource in &response.resources {
+        acls.extend(resource.acls.iter().map(|acl| Acl {
+            resource_type: resource.resource_type,
+            resource_name: resource.resource_name.to_string(),
+            pattern_type: resource.pattern_type,
+            principal: acl.principal.to_string(),
+            host: acl.host.to_string(),
+            operation: acl.operation,
+            permission_type: acl.permission_type,
+        }));
+    }
+    acls.sort();
+    Ok(acls)
+}
+
+async fn read_quotas(cluster: &Cluster) -> anyhow::Result<Vec<Quota>> {
+    let found = quotas::list(cluster, None).await?.into_iter();
+    Ok(found
+        .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })
+        .collect())
+}
+
+async fn read_users(cluster: &Cluster) -> anyhow::Result<Vec<String>> {
+    let response =
+        cluster.any(&DescribeUserScramCredentialsRequest { users: None, ..Default::default() }).await?;
+    BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
+    let mut users: Vec<String> = response.results.iter().map(|result| result.user.to_string()).collect();
+    users.sort();
+    Ok(users)
+}

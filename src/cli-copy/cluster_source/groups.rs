@@ -1,0 +1,188 @@
+//! Reads the offsets and settings of consumer, streams and share groups, with a few requests to each coordinator.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_cli_base::groups::requests::concurrently;
+use klamm_client::{BrokerError, ClientError, Cluster, Committed, Topics};
+use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::{BrokerId, TopicPartition};
+
+use super::topics::{RESOURCES_PER_REQUEST, describe_configs};
+use crate::copier::{Group, GroupKind, GroupOffset, Omission, OmissionKind, Topic};
+
+const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// How long coordinators may take to move and to load their groups.
+const COORDINATOR_WAIT: Duration = Duration::from_secs(15);
+/// The resource type and the `ConfigSource` of a group's settings.
+const GROUP_RESOURCE: i8 = 32;
+const FROM_GROUP: i8 = 8;
+
+type Offsets = Vec<(TopicPartition, Result<Committed, ErrorCode>)>;
+
+/// The groups of one broker.
+#[derive(Default)]
+struct Listed {
+    groups: Vec<(String, GroupKind, Result<Offsets, BrokerError>)>,
+    /// Brokers from Kafka 3.8 on list types. Older ones have no group settings.
+    has_types: bool,
+}
+
+#[derive(Default)]
+struct Attempt {
+    groups: BTreeMap<String, Group>,
+    omissions: Vec<Omission>,
+    may_improve: bool,
+    has_types: bool,
+}
+
+/// The groups that have offsets in `topics`, which are sorted.
+pub(super) async fn read(cluster: &Cluster, topics: &[Topic], omissions: &mut Vec<Omission>) -> Vec<Group> {
+    let (clock, mut failures) = (cluster.clock(), 0);
+    let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
+    let attempt = loop {
+        let mut attempt = Attempt::default();
+        if let Err(error) = attempt.read(cluster, topics).await {
+            attempt.fail("", &error);
+        }
+        if !attempt.may_improve || clock.elapsed() >= deadline {
+            break attempt;
+        }
+        failures += 1;
+        clock.wait(cluster.options().backoff.after(failures)).await;
+    };
+    omissions.extend(attempt.omissions);
+    let mut groups: Vec<Group> = attempt.groups.into_values().collect();
+    if attempt.has_types
+        && let Err(error) = add_settings(cluster, &mut groups).await
+    {
+        omissions.push(Omission::warning(OmissionKind::GroupSettings, "", error));
+    }
+    groups
+}
+
+impl Attempt {
+    async fn read(&mut self, cluster: &Cluster, topics: &[Topic]) -> Result<(), ClientError> {
+        let metadata = cluster.metadata(Topics::Named { names: &[OFFSETS_TOPIC], create: false }).await?;
+        // No broker lists the groups of a partition without a leader, and none reports an error.
+        let partitions = metadata.topics.get(OFFSETS_TOPIC).into_iter().flat_map(|topic| &topic.partitions);
+        if partitions
+            .into_iter()
+            .any(|one| one.leader.is_none_or(|leader| !metadata.brokers.contains_key(&leader)))
+        {
+            let message = Some(format!(
+                "some have no coordinator, because a partition of {OFFSETS_TOPIC} has no leader"
+            ));
+            self.fail(
+                "",
+                &BrokerError { code: ErrorCode::CoordinatorNotAvailable, about: String::new(), message }
+                    .into(),
+            );
+        }
+        let listed = concurrently(metadata.brokers.keys().copied(), |broker| list(cluster.clone(), broker));
+        for listed in listed.await {
+            let listed = listed.unwrap_or_else(|error| {
+                self.fail("", &error);
+                Listed::default()
+            });
+            self.has_types |= listed.has_types;
+            for (name, kind, offsets) in listed.groups {
+                match offsets.and_then(|offsets| selected(offsets, topics)) {
+                    Ok(offsets) if offsets.is_empty() => {}
+                    Ok(offsets) => {
+                        self.groups
+                            .insert(name.clone(), Group { name, kind, offsets, settings: BTreeMap::new() });
+                    }
+                    // It was deleted after it was listed.
+                    Err(error) if error.code == ErrorCode::GroupIdNotFound => {}
+                    Err(error) => self.fail(&name, &BrokerError { about: String::new(), ..error }.into()),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn fail(&mut self, group: &str, error: &ClientError) {
+        self.may_improve |= error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
+        self.omissions.push(Omission::failure(OmissionKind::Group, group, error));
+    }
+}
+
+async fn list(cluster: Cluster, broker: BrokerId) -> Result<Listed, ClientError> {
+    let response = cluster.send(broker, &ListGroupsRequest::default()).await?;
+    BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
+    let kind_of = |name: &str| match name.to_lowercase().as_str() {
+        "share" => GroupKind::Share,
+        "streams" => GroupKind::Streams,
+        _ => GroupKind::Consumer,
+    };
+    let kinds: BTreeMap<&str, GroupKind> =
+        response.groups.iter().map(|group| (&*group.group_id, kind_of(&group.group_type))).collect();
+    let names = |is_share: bool| -> Vec<Str> {
+        let matching = kinds.iter().filter(|(_, kind)| (**kind == GroupKind::Share) == is_share);
+        matching.map(|(&name, _)| name.into()).collect()
+    };
+    let has_types = response.groups.iter().any(|group| !group.group_type.is_empty());
+    let mut listed = Listed { groups: Vec::new(), has_types };
+    for (name, offsets) in cluster.committed_in(broker, &names(false)).await? {
+        let kind = kinds.get(name.as_str()).copied().unwrap_or(GroupKind::Consumer);
+        listed.groups.push((name, kind, offsets.map(|offsets| offsets.into_iter().collect())));
+    }
+    for (name, offsets) in cluster.share_offsets_in(broker, &names(true)).await? {
+        let start = |start: Option<i64>| Committed {
+            offset: start.unwrap_or(-1),
+            leader_epoch: -1,
+            metadata: String::new(),
+        };
+        let starts = offsets.map(|offsets| {
+            offsets
+                .into_iter()
+                .map(|(partition, found)| (partition, found.map(|found| start(found.start))))
+                .collect()
+        });
+        listed.groups.push((name, GroupKind::Share, starts));
+    }
+    Ok(listed)
+}
+
+fn selected(offsets: Offsets, topics: &[Topic]) -> Result<Vec<GroupOffset>, BrokerError> {
+    let mut selected = Vec::new();
+    for (TopicPartition { topic, partition }, committed) in offsets {
+        if topics.binary_search_by(|one| one.name.cmp(&topic)).is_err() {
+            continue;
+        }
+        let Committed { offset, leader_epoch, metadata } =
+            committed.map_err(|code| BrokerError { code, about: String::new(), message: None })?;
+        if offset >= 0 {
+            let leader_epoch = Some(leader_epoch).filter(|&epoch| epoch >= 0);
+            selected.push(GroupOffset { topic, partition, offset, leader_epoch, metadata });
+        }
+    }
+    Ok(selected)
+}
+
+/// `groups` are sorted. The error is that of the last group whose settings could not be read.
+async fn add_settings(cluster: &Cluster, groups: &mut [Group]) -> Result<(), ClientError> {
+    let mut outcome = Ok(());
+    for chunk in groups.chunks_mut(RESOURCES_PER_REQUEST) {
+        for result in
+            describe_configs(cluster, GROUP_RESOURCE, chunk.iter().map(|group| group.name.as_str())).await?
+        {
+            match BrokerError::check(result.error_code, String::new, None) {
+                Ok(()) => {}
+                // Kafka 3.8 and 3.9 do not know the resource type.
+                Err(error) if error.code == ErrorCode::InvalidRequest => return Ok(()),
+                Err(error) => outcome = Err(error.into()),
+            }
+            let Some(group) = chunk.iter_mut().find(|group| group.name == *result.resource_name) else {
+                continue;
+            };
+            let own = result.configs.iter().filter(|config| config.config_source == FROM_GROUP);
+            group.settings = own
+                .filter_map(|config| Some((config.name.to_string(), config.value.as_ref()?.to_string())))
+                .collect();
+        }
+    }
+    outcome
+}

@@ -1,0 +1,98 @@
+//! A cluster as the source of a copy: Apache Kafka from 2.4 on, or klamm.
+//!
+//! It is read as a consumer with `read_uncommitted` reads it, which needs no cluster permission, includes remote storage
+//! and returns batches as they are stored.
+
+mod access;
+mod fetch;
+mod groups;
+mod topics;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use klamm_client::{Cluster, ClusterMetadata, TopicMetadata, Topics};
+use klamm_types::{Boxed, BrokerId, TopicPartition};
+use parking_lot::Mutex;
+
+use crate::copier::{Cursor, Description, Fault, Read, ReadLimits, Selection, Source};
+
+pub struct ClusterSource {
+    cluster: Cluster,
+    selection: Selection,
+    /// Another cluster may take over the address, and old clusters have no topic IDs that would show it.
+    cluster_id: Option<String>,
+    /// The latest metadata of the selected topics.
+    topics: Mutex<HashMap<String, Arc<TopicMetadata>>>,
+    /// The partitions that are being read.
+    sessions: Mutex<HashMap<TopicPartition, fetch::Session>>,
+}
+
+impl ClusterSource {
+    #[must_use]
+    pub fn new(cluster: Cluster, selection: Selection) -> Self {
+        let cluster_id = cluster.latest().cluster_id.clone();
+        Self { cluster, selection, cluster_id, topics: Mutex::default(), sessions: Mutex::default() }
+    }
+
+    #[must_use]
+    pub fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    async fn read_description(&self) -> anyhow::Result<Description> {
+        let time_ms = self.cluster.clock().now_ms();
+        let metadata = self.cluster.metadata(Topics::All).await?;
+        if let Some((now, before)) = metadata.cluster_id.as_ref().zip(self.cluster_id.as_ref()) {
+            let bootstrap = self.cluster.bootstrap();
+            anyhow::ensure!(now == before, "{bootstrap} was cluster {before}, and is now cluster {now}");
+        }
+        let mut omissions = Vec::new();
+        let selected = topics::select(&self.cluster, &metadata, &self.selection, &mut omissions).await?;
+        *self.topics.lock() =
+            selected.iter().map(|(_, topic)| (topic.name.clone(), Arc::clone(topic))).collect();
+        self.sessions.lock().retain(|partition, _| metadata.topics.contains_key(partition.topic.as_str()));
+        let mut topics = topics::with_settings(&self.cluster, &selected, &mut omissions).await?;
+        let (acls, quotas) = access::read(&self.cluster, &mut omissions).await?;
+        let groups = groups::read(&self.cluster, &topics, &mut omissions).await;
+        topics::add_bounds(&self.cluster, &mut topics).await;
+        Ok(Description {
+            cluster_id: metadata.cluster_id.clone(),
+            time_ms,
+            topics,
+            groups,
+            acls,
+            quotas,
+            omissions,
+        })
+    }
+
+    fn remember(&self, metadata: &ClusterMetadata) {
+        let topics = metadata.topics.iter().map(|(name, topic)| (name.clone(), Arc::clone(topic)));
+        self.topics.lock().extend(topics);
+    }
+
+    fn topic(&self, partition: &TopicPartition) -> Option<Arc<TopicMetadata>> {
+        self.topics.lock().get(partition.topic.as_str()).cloned()
+    }
+}
+
+impl Source for ClusterSource {
+    fn describe(&self) -> Boxed<'_, anyhow::Result<Description>> {
+        Box::pin(self.read_description())
+    }
+
+    fn route(&self, partition: &TopicPartition) -> i32 {
+        let leader = self.topic(partition).and_then(|topic| topic.partition(partition.partition)?.leader);
+        leader.unwrap_or(BrokerId::NONE).0
+    }
+
+    fn read<'a>(
+        &'a self,
+        route: i32,
+        cursors: &'a [Cursor],
+        limits: ReadLimits,
+    ) -> Boxed<'a, Vec<Result<Read, Fault>>> {
+        Box::pin(self.fetch(BrokerId(route), cursors, limits))
+    }
+}

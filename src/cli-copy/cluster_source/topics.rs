@@ -1,0 +1,179 @@
+//! Reads the selected topics with their settings and bounds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::denial::not_authorized_message;
+use klamm_cli_base::queries::{self, EARLIEST, LATEST};
+use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResult;
+use klamm_types::{TopicName, TopicPartition};
+
+use crate::copier::{Bounds, Omission, OmissionKind, Selection, Topic};
+
+/// The resource type and the `ConfigSource` values of DescribeConfigs.
+const TOPIC_RESOURCE: i8 = 2;
+const FROM_TOPIC: i8 = 1;
+const FROM_BROKER: std::ops::RangeInclusive<i8> = 2..=4;
+/// A response lists every key of every resource with its synonyms.
+pub(super) const RESOURCES_PER_REQUEST: usize = 100;
+/// How long an election may delay a description. The copier asks again for the partitions that are missing.
+const ELECTION_WAIT: Duration = Duration::from_secs(1);
+
+/// A copy would keep or accept other records if it took these from its own brokers.
+const INHERITED: [&str; 8] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
+
+/// The topics of `metadata` that are selected. Those that are named but missing are omissions.
+pub(super) async fn select(
+    cluster: &Cluster,
+    metadata: &ClusterMetadata,
+    selection: &Selection,
+    omissions: &mut Vec<Omission>,
+) -> Result<Selected, ClientError> {
+    let mut selected = Selected::new();
+    for (name, topic) in &metadata.topics {
+        let Some(name) = TopicName::new(name).ok().filter(|name| selection.includes(name)) else { continue };
+        match BrokerError::check(topic.error.code(), String::new, None) {
+            Err(error) if topic.partitions.is_empty() => {
+                omissions.push(Omission::failure(OmissionKind::Topic, name, error));
+            }
+            _ => selected.push((name, Arc::clone(topic))),
+        }
+    }
+    let missing: Vec<TopicName> =
+        selection.named().filter(|name| !metadata.topics.contains_key(name.as_str())).collect();
+    if !missing.is_empty() {
+        let names: Vec<&str> = missing.iter().map(TopicName::as_str).collect();
+        for topic in cluster.metadata(Topics::Named { names: &names, create: false }).await?.topics.values() {
+            let why = match topic.error {
+                ErrorCode::TopicAuthorizationFailed => {
+                    not_authorized_message(cluster.options(), "describe", &format!("topic:{}", topic.name))
+                }
+                _ => "the source does not have it; 'klamm topics list' shows the existing topics".to_owned(),
+            };
+            omissions.push(Omission::failure(OmissionKind::Topic, &topic.name, why));
+        }
+    }
+    let names: Vec<&TopicName> = selected.iter().map(|(name, _)| name).collect();
+    for pattern in selection.unmatched(&names) {
+        omissions.push(Omission::warning(OmissionKind::Topic, pattern, "no topic of the source matches it"));
+    }
+    Ok(selected)
+}
+
+/// The topics, without bounds.
+pub(super) async fn with_settings(
+    cluster: &Cluster,
+    selected: &Selected,
+    omissions: &mut Vec<Omission>,
+) -> Result<Vec<Topic>, ClientError> {
+    let mut topics = Vec::with_capacity(selected.len());
+    for chunk in selected.chunks(RESOURCES_PER_REQUEST) {
+        let results =
+            describe_configs(cluster, TOPIC_RESOURCE, chunk.iter().map(|(name, _)| name.as_str())).await?;
+        for (name, metadata) in chunk {
+            let replicas = metadata.partitions.iter().map(|partition| partition.replicas.len()).min();
+            let mut topic = Topic {
+                name: name.clone(),
+                id: Some(metadata.id).filter(|id| !id.is_zero()),
+                replication_factor: replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(1),
+                partitions: vec![None; metadata.partitions.len()],
+                leader_epochs: metadata.partitions.iter().map(|partition| partition.leader_epoch.0).collect(),
+                settings: None,
+                inherited_settings: BTreeMap::new(),
+            };
+            if let Some(result) = results.iter().find(|result| *result.resource_name == *name.as_str()) {
+                take_settings(cluster, &mut topic, result, omissions);
+            }
+            topics.push(topic);
+        }
+    }
+    Ok(topics)
+}
+
+pub(super) async fn describe_configs(
+    cluster: &Cluster,
+    resource_type: i8,
+    names: impl Iterator<Item = &str>,
+) -> Result<Vec<DescribeConfigsResult>, ClientError> {
+    let resource = |name: &str| DescribeConfigsResource {
+        resource_type,
+        resource_name: name.into(),
+        configuration_keys: None,
+        ..Default::default()
+    };
+    queries::configs(cluster, None, names.map(resource).collect(), false).await
+}
+
+fn take_settings(
+    cluster: &Cluster,
+    topic: &mut Topic,
+    result: &DescribeConfigsResult,
+    omissions: &mut Vec<Omission>,
+) {
+    if let Err(error) = BrokerError::check(result.error_code, String::new, result.error_message.as_deref()) {
+        let why = match error.code {
+            ErrorCode::TopicAuthorizationFailed => not_authorized_message(
+                cluster.options(),
+                "describe-configs",
+                &format!("topic:{}", topic.name),
+            ),
+            _ => error.to_string(),
+        };
+        return omissions.push(Omission::warning(OmissionKind::TopicSettings, &topic.name, why));
+    }
+    let mut own = BTreeMap::new();
+    for config in &result.configs {
+        let (key, is_own) = (config.name.to_string(), config.config_source == FROM_TOPIC);
+        // Kafka reports `log.retention.hours` and its like only as synonyms of a default.
+        let from_broker = FROM_BROKER.contains(&config.config_source)
+            || config.synonyms.iter().any(|synonym| FROM_BROKER.contains(&synonym.source));
+        match config.value.as_ref().map(ToString::to_string) {
+            Some(value) if is_own => drop(own.insert(key, value)),
+            Some(value) if from_broker && INHERITED.contains(&key.as_str()) => {
+                topic.inherited_settings.insert(key, value);
+            }
+            None if is_own => {
+                let name = format!("{key} of topic {}", topic.name);
+                omissions.push(Omission::warning(
+                    OmissionKind::Setting,
+                    name,
+                    "brokers do not return secret values",
+                ));
+            }
+            _ => {}
+        }
+    }
+    topic.settings = Some(own);
+}
+
+/// Reads starts before ends, so that no start is above its end.
+pub(super) async fn add_bounds(cluster: &Cluster, topics: &mut [Topic]) {
+    let mut partitions: Vec<TopicPartition> =
+        topics.iter().flat_map(Topic::topic_partitions).map(|(partition, _)| partition).collect();
+    let starts = queries::offsets_within(cluster, &partitions, (EARLIEST, 0), ELECTION_WAIT).await;
+    partitions.retain(|partition| starts.get(partition).is_some_and(Result::is_ok));
+    let ends = queries::offsets_within(cluster, &partitions, (LATEST, 0), ELECTION_WAIT).await;
+    for topic in topics {
+        let bounds = |(partition, _): (TopicPartition, _)| {
+            let offset = |all: &queries::Offsets| Some(all.get(&partition)?.as_ref().ok()?.offset?.0);
+            Some(Bounds { start: offset(&starts)?, end: offset(&ends)? })
+                .filter(|bounds| bounds.start <= bounds.end)
+        };
+        topic.partitions = topic.topic_partitions().map(bounds).collect();
+    }
+}

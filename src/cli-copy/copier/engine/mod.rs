@@ -1,0 +1,305 @@
+//! The copier's main loop: it begins and commits rounds, and writes what the fetchers deliver.
+
+mod steps;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::output::Output;
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, plural, print_duration};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use super::fetcher::{Delivery, Fetchers};
+use super::partitions::{Partition, Partitions, State};
+use super::progress::{Level, REDRAW, Screen};
+use super::{
+    Bounds, Checkpoint, Description, Fault, Gap, Omission, Options, Report, Source, Target, signals,
+};
+
+/// The pause before a round that failed is tried again.
+const RETRY: Duration = Duration::from_millis(500);
+/// A transient fault is mentioned once it has lasted this long.
+const QUIET: Duration = Duration::from_secs(5);
+
+/// Copies until the target has what the source had at the start or, when following, until a signal arrives or every
+/// partition has stopped. Errors of single partitions, gaps and omissions are printed, and are in the report.
+pub async fn copy(
+    source: Arc<dyn Source>,
+    target: &mut dyn Target,
+    options: &Options,
+    output: &mut Output,
+) -> anyhow::Result<Report> {
+    let clock: Arc<dyn Clock> = SystemClock::new();
+    let throttle = options.args.throttle.map(|rate| rate.0);
+    let (fetchers, deliveries) = Fetchers::new(Arc::clone(&source), Arc::clone(&clock), throttle);
+    let mut engine = Engine {
+        source,
+        target,
+        options,
+        clock,
+        screen: Screen::new(output),
+        fetchers,
+        partitions: Partitions::default(),
+        round: None,
+        next_round_at: Some(Duration::ZERO),
+        failing_since: None,
+        has_warned: false,
+        has_caught_up: false,
+        totals: Totals::default(),
+    };
+    engine.run(deliveries).await
+}
+
+struct Engine<'a> {
+    source: Arc<dyn Source>,
+    target: &'a mut dyn Target,
+    options: &'a Options,
+    clock: Arc<dyn Clock>,
+    screen: Screen<'a>,
+    fetchers: Fetchers,
+    partitions: Partitions,
+    round: Option<Round>,
+    next_round_at: Option<Duration>,
+    /// Since when rounds have failed to begin or to commit, and whether that has been said.
+    failing_since: Option<Duration>,
+    has_warned: bool,
+    has_caught_up: bool,
+    totals: Totals,
+}
+
+struct Round {
+    description: Description,
+    /// Sorted.
+    refused: Vec<TopicName>,
+    /// Those of [`Target::prepare`].
+    omissions: Vec<Omission>,
+    is_committed: bool,
+}
+
+/// What outlasts rounds and topics.
+#[derive(Default)]
+struct Totals {
+    records: u64,
+    bytes: u64,
+    gaps: Vec<Gap>,
+    omissions: Vec<Omission>,
+}
+
+impl Engine<'_> {
+    async fn run(&mut self, mut deliveries: mpsc::UnboundedReceiver<Delivery>) -> anyhow::Result<Report> {
+        let (mut signal, mut describing) = (signals::first_signal()?, JoinSet::new());
+        let clock = Arc::clone(&self.clock);
+        let interrupted = loop {
+            self.start_reading().await?;
+            let is_due = describing.is_empty() && self.next_round_at.is_some_and(|at| at <= clock.elapsed());
+            if describing.is_empty() && self.is_over() {
+                break false;
+            }
+            if self.options.follow.is_some() && (is_due || self.is_settled()) {
+                self.commit_while_following().await?;
+            }
+            if is_due {
+                let source = Arc::clone(&self.source);
+                self.next_round_at = None;
+                describing.spawn(async move { source.describe().await });
+            }
+            self.screen.flush();
+            self.screen.draw(&self.partitions, self.totals.bytes, clock.elapsed(), clock.now_ms());
+            let wake_at = self.wake_at(describing.is_empty());
+            tokio::select! {
+                biased;
+                Some(exit) = signal.recv() => break exit == Exit::Interrupted || self.options.follow.is_none(),
+                Some(described) = describing.join_next() => self.begin_round(described?).await?,
+                Some(first) = deliveries.recv() => {
+                    let queued = std::iter::from_fn(|| deliveries.try_recv().ok());
+                    self.take(std::iter::once(first).chain(queued).collect()).await?;
+                }
+                () = clock.wait_until(wake_at) => {}
+            }
+        };
+        self.finish(interrupted).await
+    }
+
+    fn wake_at(&self, may_describe: bool) -> Duration {
+        let redraw = (!self.screen.is_hidden()).then(|| self.clock.elapsed() + REDRAW);
+        let partitions = self.partitions.all.values().filter_map(Partition::due_at);
+        let round = self.next_round_at.filter(|_| may_describe);
+        partitions.chain(round).chain(redraw).min().unwrap_or(Duration::MAX)
+    }
+
+    /// Whether nothing more can be copied in this round.
+    fn is_settled(&self) -> bool {
+        let is_settled = |one: &Partition| one.is_complete() || one.error().is_some() || one.bounds.is_none();
+        self.round.is_some() && self.partitions.all.values().all(is_settled)
+    }
+
+    fn is_over(&self) -> bool {
+        let all = &self.partitions.all;
+        match self.options.follow {
+            Some(_) => !all.is_empty() && all.values().all(|one| one.error().is_some()),
+            None => self.next_round_at.is_none() && self.is_settled(),
+        }
+    }
+
+    async fn begin_round(&mut self, described: anyhow::Result<Description>) -> anyhow::Result<()> {
+        let prepared = match described {
+            Ok(description) => {
+                self.target.prepare(&description).await.map(|prepared| (description, prepared))
+            }
+            Err(error) => Err(error),
+        };
+        let (description, prepared) = match prepared {
+            Ok(both) => both,
+            Err(error) => {
+                self.tolerate(error)?;
+                self.next_round_at = Some(self.clock.elapsed() + RETRY);
+                return Ok(());
+            }
+        };
+        (self.failing_since, self.has_warned) = (None, false);
+        self.next_round_at = self.options.follow.map(|interval| self.clock.elapsed() + interval);
+        self.screen.list(&description.omissions);
+        self.screen.list(&prepared.omissions);
+        self.forget_replaced_topics(&description);
+        let refused: BTreeMap<TopicName, Fault> = prepared.refused.into_iter().collect();
+        for topic in &description.topics {
+            for (name, bounds) in topic.topic_partitions() {
+                self.admit(&name, bounds, refused.get(&topic.name));
+            }
+        }
+        let refused = refused.into_keys().collect();
+        self.round = Some(Round { description, refused, omissions: prepared.omissions, is_committed: false });
+        Ok(())
+    }
+
+    /// Forgets the partitions of topics that were deleted or recreated since the last round.
+    fn forget_replaced_topics(&mut self, description: &Description) {
+        let Some(round) = &self.round else { return };
+        let mut replaced = Vec::new();
+        for old in &round.description.topics {
+            match description.topic(old.name.as_str()) {
+                // A cluster that is upgraded to Kafka 2.8 gives its topics IDs.
+                Some(new)
+                    if old.id.is_none_or(|_| new.id == old.id)
+                        && new.partitions.len() >= old.partitions.len() =>
+                {
+                    continue;
+                }
+                Some(_) => {}
+                None => self.screen.say(
+                    Level::Warning,
+                    format_args!("topic {} is no longer in the source; its copy is kept", old.name),
+                ),
+            }
+            replaced.push(&old.name);
+        }
+        self.partitions.all.retain(|name, _| replaced.binary_search(&&name.topic).is_err());
+    }
+
+    /// Passes an error on, unless it is transient and there is patience left.
+    fn tolerate(&mut self, error: anyhow::Error) -> anyhow::Result<()> {
+        let now = self.clock.elapsed();
+        let lasted = now.saturating_sub(*self.failing_since.get_or_insert(now));
+        if !Fault::is_transient(&error) || self.is_out_of_patience(lasted) {
+            return Err(error);
+        }
+        if lasted >= QUIET && !std::mem::replace(&mut self.has_warned, true) {
+            self.screen.say(Level::Warning, format_args!("{}; retrying", in_one_line(&error)));
+        }
+        Ok(())
+    }
+
+    fn is_out_of_patience(&self, lasted: Duration) -> bool {
+        self.options.follow.is_none() && lasted >= self.options.patience
+    }
+
+    async fn commit_while_following(&mut self) -> anyhow::Result<()> {
+        let Some(round) = self.round.as_mut().filter(|round| !round.is_committed) else { return Ok(()) };
+        round.is_committed = true;
+        let report = match self.commit(false, false).await {
+            Ok(report) => report,
+            Err(error) => return self.tolerate(error),
+        };
+        if report.complete && !std::mem::replace(&mut self.has_caught_up, true) {
+            let (partitions, elapsed) = (plural(report.partitions.len(), "partition"), self.clock.elapsed());
+            let elapsed = print_duration(Duration::from_secs(elapsed.as_secs().max(1)));
+            self.screen.say(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
+        }
+        if self.options.args.json {
+            self.screen.json(&report)?;
+        }
+        Ok(())
+    }
+
+    async fn finish(&mut self, interrupted: bool) -> anyhow::Result<Report> {
+        self.screen.flush();
+        self.failing_since = None;
+        loop {
+            match self.commit(true, interrupted).await {
+                Ok(report) => return Ok(report),
+                Err(error) if interrupted || self.options.follow.is_some() => return Err(error),
+                Err(error) => self.tolerate(error)?,
+            }
+            self.clock.wait(RETRY).await;
+        }
+    }
+
+    async fn commit(&mut self, is_last: bool, interrupted: bool) -> anyhow::Result<Report> {
+        let Some(round) = &self.round else { return Ok(Report { interrupted, ..Report::default() }) };
+        let description = self.partitions.applicable(&round.description, &round.refused);
+        let partitions = self.partitions.reports(self.clock.now_ms());
+        let omissions = [&description.omissions, &round.omissions, &self.totals.omissions];
+        let report = Report {
+            complete: partitions.iter().all(|partition| partition.complete),
+            interrupted,
+            records: self.totals.records,
+            bytes: self.totals.bytes,
+            elapsed_ms: self.clock.elapsed_ms().unsigned_abs(),
+            groups: description.groups.len(),
+            partitions,
+            gaps: self.totals.gaps.clone(),
+            omissions: omissions.into_iter().flatten().cloned().collect(),
+        };
+        let checkpoint = Checkpoint { description, report, is_last };
+        let omissions = self.target.commit(&checkpoint).await?;
+        self.screen.list(&omissions);
+        let mut report = checkpoint.report;
+        report.omissions.extend(omissions);
+        report.elapsed_ms = self.clock.elapsed_ms().unsigned_abs();
+        Ok(report)
+    }
+
+    /// Gives a partition its state for a new round.
+    fn admit(&mut self, name: &TopicPartition, bounds: Option<Bounds>, refusal: Option<&Fault>) {
+        let partition = self.partitions.all.entry(name.clone()).or_insert_with(Partition::new);
+        partition.describe(bounds);
+        let is_reading = matches!(partition.state, State::Reading { .. });
+        let why = match (&partition.state, refusal) {
+            (State::Refused(before), Some(Fault::Permanent(why))) if before == why => return,
+            (_, Some(Fault::Permanent(why))) => {
+                partition.set_state(State::Refused(why.clone()));
+                return self.screen.say_of(name, Level::Error, why.clone());
+            }
+            (State::Stopped(_), _) => return,
+            (_, Some(Fault::Transient(why))) => why.as_str(),
+            (_, None) if is_reading && self.options.follow.is_some() => return,
+            (_, None) if bounds.is_none() => "the source's partition has no leader",
+            (State::Waiting(_), None) => return,
+            (_, None) => return partition.set_state(State::Waiting(Duration::ZERO)),
+        };
+        // It waits for the next round, which has to come even if the copy does not follow.
+        partition.bounds = None;
+        self.fail(name, Fault::Transient(why.to_owned()));
+        if self.partitions.all.get(name).is_some_and(|partition| partition.error().is_none()) {
+            self.hasten_round(RETRY);
+        }
+    }
+
+    fn hasten_round(&mut self, after: Duration) {
+        let at = self.clock.elapsed() + after;
+        self.next_round_at = Some(self.next_round_at.map_or(at, |planned| planned.min(at)));
+    }
+}

@@ -1,0 +1,214 @@
+//! What the copier does for single partitions: it starts to read them, writes their runs and handles their faults.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use klamm_cli_base::exit::in_one_line;
+use klamm_types::{TopicName, TopicPartition, print_duration};
+
+use super::{Engine, QUIET};
+use crate::copier::fetcher::{Delivery, Event};
+use crate::copier::partitions::{Partition, State, Tombstones};
+use crate::copier::progress::Level;
+use crate::copier::reading::{Reading, Step};
+use crate::copier::{Cut, CutCause, Fault, Omission, OmissionKind, Run};
+
+impl Engine<'_> {
+    /// Asks the target for the positions of the partitions whose pause is over, and reads from there.
+    pub(super) async fn start_reading(&mut self) -> anyhow::Result<()> {
+        let now = self.clock.elapsed();
+        let due = self.partitions.all.iter().filter(|(_, one)| one.due_at().is_some_and(|at| at <= now));
+        let due: Vec<TopicPartition> = due.map(|(name, _)| name.clone()).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
+        let positions = for_each(due.len(), self.target.positions(&due).await)?;
+        for (name, position) in due.into_iter().zip(positions) {
+            let position = match position {
+                Ok(position) => position,
+                Err(fault) => {
+                    self.fail(&name, fault);
+                    continue;
+                }
+            };
+            let topic = self.round.as_ref().and_then(|round| round.description.topic(name.topic.as_str()));
+            let (Some(topic), Some(partition)) = (topic, self.partitions.all.get_mut(&name)) else {
+                continue;
+            };
+            let plan = partition.plan(position, partition.bounds.unwrap_or_default());
+            let ticket = self.fetchers.assign(Reading::new(name, topic, plan, self.options));
+            partition.state = State::Reading { _ticket: ticket };
+        }
+        self.fetchers.start();
+        Ok(())
+    }
+
+    /// Handles deliveries in order. Those for different partitions are written together, so that all of the target's
+    /// brokers work at the same time.
+    pub(super) async fn take(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
+        let (mut together, mut taken) = (Vec::new(), BTreeSet::new());
+        for delivery in deliveries {
+            if delivery.events.iter().any(|event| taken.contains(&event.partition)) {
+                self.take_together(std::mem::take(&mut together)).await?;
+                taken.clear();
+            }
+            taken.extend(delivery.events.iter().map(|event| event.partition.clone()));
+            together.push(delivery);
+        }
+        self.take_together(together).await
+    }
+
+    async fn take_together(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
+        let all = deliveries.iter().flat_map(|delivery| &delivery.events);
+        let events: Vec<&Event> = all.filter(|event| event.is_current()).collect();
+        let runs: Vec<Run> = events.iter().filter_map(|event| run_of(event).cloned()).collect();
+        let written =
+            if runs.is_empty() { Vec::new() } else { for_each(runs.len(), self.target.write(&runs).await)? };
+        let mut written = written.into_iter();
+        for event in events {
+            if let Some(run) = run_of(event) {
+                // A write that seems to have failed may have moved the end over the gap.
+                self.note_gap(run);
+                if let Some(Err(fault)) = written.next() {
+                    self.fail(&event.partition, fault);
+                }
+            }
+            if event.is_current() {
+                self.take_step(&event.partition, &event.step).await;
+            }
+        }
+        Ok(())
+    }
+
+    fn note_gap(&mut self, run: &Run) {
+        let Some(gap) = run.gap.as_ref().filter(|gap| !self.totals.gaps.contains(gap)) else { return };
+        self.screen.say(Level::Error, gap);
+        self.totals.gaps.push(gap.clone());
+    }
+
+    async fn take_step(&mut self, name: &TopicPartition, step: &Step) {
+        match step {
+            Step::Progress(progress) => {
+                self.totals.records += progress.records;
+                self.totals.bytes += progress.run.as_ref().map_or(0, |run| run.batches.len() as u64);
+                let Some(partition) = self.partitions.all.get_mut(name) else { return };
+                let had_warned = partition.has_warned;
+                partition.advance(progress, self.options.follows_start, self.clock.now_ms());
+                if had_warned && !partition.has_warned {
+                    self.screen.say_of(name, Level::Info, "copying again".to_owned());
+                }
+            }
+            Step::Diverged { cut, end } => self.diverge(cut, *end).await,
+            Step::Recreated => self.start_anew(&name.topic).await,
+            Step::MissedTombstones { offset } => self.miss_tombstones(name, *offset).await,
+            Step::Failed(fault) => self.fail(name, fault.clone()),
+        }
+    }
+
+    async fn diverge(&mut self, cut: &Cut, end: i64) {
+        let lost = format!(
+            "the source's log has diverged from the copy, as after an unclean leader election: it no longer has the \
+             copy's records at offsets {} to {}",
+            cut.offset,
+            end - 1
+        );
+        let outcome = match self.options.cuts_diverged {
+            true => self.target.cut(cut).await,
+            false => Err(Fault::Permanent(format!("{lost}; {}", self.options.divergence_remedy))),
+        };
+        self.restart(&cut.partition);
+        match outcome {
+            Ok(()) => self.screen.say_of(&cut.partition, Level::Warning, format!("{lost}, which are cut")),
+            Err(fault) => self.fail(&cut.partition, fault),
+        }
+    }
+
+    async fn start_anew(&mut self, topic: &TopicName) {
+        let outcome = self.target.start_anew(topic).await;
+        let names: Vec<TopicPartition> =
+            self.partitions.of_topic(topic).map(|(name, _)| name.clone()).collect();
+        for name in names {
+            // Without bounds, the partition waits for the next round.
+            self.partitions.all.insert(name.clone(), Partition::new());
+            if let Err(fault) = &outcome {
+                self.fail(&name, fault.clone());
+            }
+        }
+        if let Some(round) = &mut self.round
+            && let Err(at) = round.refused.binary_search(topic)
+        {
+            round.refused.insert(at, topic.clone());
+        }
+        self.hasten_round(Duration::ZERO);
+    }
+
+    async fn miss_tombstones(&mut self, name: &TopicPartition, offset: i64) {
+        let why = format!(
+            "the source has compacted its records from offset {offset} on, and the copy was behind for longer than \
+             delete.retention.ms"
+        );
+        self.restart(name);
+        let Some(partition) = self.partitions.all.get_mut(name) else { return };
+        if !self.options.recopies_compacted {
+            partition.tombstones = Tombstones::IgnoredUntilComplete;
+            let omission = Omission::warning(OmissionKind::Tombstones, name, why);
+            self.screen.list(std::slice::from_ref(&omission));
+            return self.totals.omissions.push(omission);
+        }
+        let (offset, cause) = (partition.lowest_start(), CutCause::MissedTombstones);
+        match self.target.cut(&Cut { partition: name.clone(), offset, leader_epoch: None, cause }).await {
+            Ok(()) => {
+                partition.begin_again();
+                let message = format!("{why}, so it may lack tombstones; the partition is copied again");
+                self.screen.say_of(name, Level::Warning, message);
+            }
+            Err(fault) => self.fail(name, fault),
+        }
+    }
+
+    fn restart(&mut self, name: &TopicPartition) {
+        if let Some(partition) = self.partitions.all.get_mut(name) {
+            partition.set_state(State::Waiting(Duration::ZERO));
+        }
+    }
+
+    pub(super) fn fail(&mut self, name: &TopicPartition, fault: Fault) {
+        let Some(partition) = self.partitions.all.get_mut(name) else { return };
+        let why = match fault {
+            Fault::Permanent(why) => why,
+            Fault::Transient(why) => {
+                let lasted = partition.back_off(self.clock.elapsed());
+                if self.options.follow.is_some() || lasted < self.options.patience {
+                    if lasted >= QUIET && !std::mem::replace(&mut partition.has_warned, true) {
+                        self.screen.say_of(name, Level::Warning, format!("{why}; retrying"));
+                    }
+                    return;
+                }
+                format!("{why}; gave up after {}", print_duration(self.options.patience))
+            }
+        };
+        partition.set_state(State::Stopped(why.clone()));
+        self.screen.say_of(name, Level::Error, format!("stopped: {why}"));
+    }
+}
+
+fn run_of(event: &Event) -> Option<&Run> {
+    if let Step::Progress(progress) = &event.step { progress.run.as_ref() } else { None }
+}
+
+/// Turns the transient error of a whole call into a fault for each of its `count` partitions.
+fn for_each<T: Clone>(
+    count: usize,
+    outcome: anyhow::Result<Vec<Result<T, Fault>>>,
+) -> anyhow::Result<Vec<Result<T, Fault>>> {
+    match outcome {
+        Ok(results) => {
+            assert_eq!(results.len(), count, "a target returns one result for each partition");
+            Ok(results)
+        }
+        Err(error) if Fault::is_transient(&error) => {
+            Ok(vec![Err(Fault::Transient(in_one_line(&error))); count])
+        }
+        Err(error) => Err(error),
+    }
+}

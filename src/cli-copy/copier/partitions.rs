@@ -1,0 +1,227 @@
+//! The state of every partition of a copy, and the report and checkpoint that follow from it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_client::Backoff;
+use klamm_types::{TopicName, TopicPartition};
+
+use super::fetcher::Ticket;
+use super::reading::{Plan, Progress};
+use super::{Bounds, Description, GroupOffset, PartitionReport, Position};
+
+const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
+
+#[derive(Debug)]
+pub(super) enum State {
+    /// It is read from this time on, once its bounds are known.
+    Waiting(Duration),
+    Reading {
+        _ticket: Ticket,
+    },
+    /// The target has refused its topic in this round.
+    Refused(String),
+    Stopped(String),
+}
+
+/// Whether the copy can lack tombstones that the source has removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tombstones {
+    Watched,
+    /// It is being copied from its start, or the omission has been reported.
+    IgnoredUntilComplete,
+}
+
+#[derive(Debug)]
+pub(super) struct Partition {
+    pub(super) state: State,
+    /// The source's bounds at the start of the round.
+    pub(super) bounds: Option<Bounds>,
+    pub(super) tombstones: Tombstones,
+    /// The target's start, and its end.
+    copied: Option<Bounds>,
+    /// Whether the source has confirmed that it continues the copy.
+    is_verified: bool,
+    /// See [`Plan::first_offset`]. `None` until the target has told its position.
+    first_offset: Option<i64>,
+    source_end: Option<i64>,
+    /// The offsets that were copied or skipped in this process, for the progress bars.
+    pub(super) offsets: u64,
+    records: u64,
+    bytes: u64,
+    last_timestamp_ms: Option<i64>,
+    complete_at_ms: Option<i64>,
+    failures: u32,
+    failing_since: Option<Duration>,
+    pub(super) has_warned: bool,
+    /// Whether the next position is that of a copy that begins again.
+    is_emptied: bool,
+}
+
+impl Partition {
+    pub(super) fn new() -> Self {
+        Self {
+            state: State::Waiting(Duration::ZERO),
+            bounds: None,
+            tombstones: Tombstones::Watched,
+            copied: None,
+            is_verified: false,
+            first_offset: None,
+            source_end: None,
+            offsets: 0,
+            records: 0,
+            bytes: 0,
+            last_timestamp_ms: None,
+            complete_at_ms: None,
+            failures: 0,
+            failing_since: None,
+            has_warned: false,
+            is_emptied: false,
+        }
+    }
+
+    pub(super) fn describe(&mut self, bounds: Option<Bounds>) {
+        self.bounds = bounds;
+        self.source_end = bounds.map(|bounds| bounds.end).or(self.source_end);
+    }
+
+    /// The time at which it is to be read again.
+    pub(super) fn due_at(&self) -> Option<Duration> {
+        if let (State::Waiting(at), Some(_)) = (&self.state, self.bounds) { Some(*at) } else { None }
+    }
+
+    pub(super) fn plan(&mut self, position: Position, bounds: Bounds) -> Plan {
+        let is_new = self.is_emptied || (position.end == 0 && position.complete_at_ms.is_none());
+        let first_offset = *self.first_offset.get_or_insert(if is_new { bounds.start } else { 0 });
+        if position.last.is_none() {
+            self.tombstones = Tombstones::IgnoredUntilComplete;
+        }
+        (self.is_emptied, self.is_verified) = (false, false);
+        self.copied = Some(Bounds { start: position.start, end: position.end });
+        self.last_timestamp_ms = position.last.map(|last| last.max_timestamp_ms).filter(|&ms| ms >= 0);
+        self.complete_at_ms = self.complete_at_ms.max(position.complete_at_ms);
+        let since_ms = self.complete_at_ms.max(self.last_timestamp_ms).unwrap_or(0);
+        let tombstones_since_ms = (self.tombstones == Tombstones::Watched).then_some(since_ms);
+        Plan { position, bounds, first_offset, tombstones_since_ms }
+    }
+
+    /// The offset at which a cut empties the copy.
+    pub(super) fn lowest_start(&self) -> i64 {
+        self.copied.iter().chain(&self.bounds).map(|bounds| bounds.start).min().unwrap_or(0)
+    }
+
+    pub(super) fn begin_again(&mut self) {
+        (self.first_offset, self.complete_at_ms, self.is_emptied) = (None, None, true);
+    }
+
+    /// Stops reading, and forgets what the source has confirmed.
+    pub(super) fn set_state(&mut self, state: State) {
+        (self.state, self.is_verified) = (state, false);
+    }
+
+    /// Records a step whose run, if any, has been written.
+    pub(super) fn advance(&mut self, progress: &Progress, follows_start: bool, now_ms: i64) {
+        (self.is_verified, self.source_end) = (true, Some(progress.source_end));
+        self.records += progress.records;
+        self.last_timestamp_ms = progress.last_timestamp_ms.or(self.last_timestamp_ms);
+        if let (Some(run), Some(copied)) = (&progress.run, &mut self.copied) {
+            self.bytes += run.batches.len() as u64;
+            self.offsets += u64::try_from(run.next - run.from.max(run.source_start)).unwrap_or(0);
+            let moves_start = follows_start || copied.start == copied.end && run.gap.is_none();
+            let start = if moves_start { copied.start.max(run.source_start) } else { copied.start };
+            *copied = Bounds { start, end: run.next };
+        }
+        let has_caught_up = self.copied.is_some_and(|copied| copied.end >= progress.source_end);
+        if has_caught_up {
+            (self.complete_at_ms, self.tombstones) = (Some(now_ms), Tombstones::Watched);
+        }
+        // A read that only confirms the last batch does not show that writing works again.
+        if has_caught_up || progress.run.is_some() {
+            (self.failures, self.failing_since, self.has_warned) = (0, None, false);
+        }
+    }
+
+    /// Pauses after a transient fault, and returns how long it has been failing.
+    pub(super) fn back_off(&mut self, now: Duration) -> Duration {
+        self.failures += 1;
+        // What the source has confirmed stays true for the groups while a broker restarts.
+        self.state = State::Waiting(now + BACKOFF.after(self.failures));
+        now.saturating_sub(*self.failing_since.get_or_insert(now))
+    }
+
+    pub(super) fn error(&self) -> Option<&String> {
+        match &self.state {
+            State::Refused(why) | State::Stopped(why) => Some(why),
+            State::Waiting(_) | State::Reading { .. } => None,
+        }
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.is_verified
+            && self.copied.zip(self.bounds).is_some_and(|(copied, source)| copied.end >= source.end)
+    }
+
+    /// The offsets that remain.
+    pub(super) fn lag(&self) -> Option<i64> {
+        let start = self.bounds.map_or(0, |bounds| bounds.start);
+        Some((self.source_end? - self.copied?.end.max(start)).max(0))
+    }
+
+    pub(super) fn lag_ms(&self, now_ms: i64) -> Option<i64> {
+        match self.lag()? {
+            0 => Some(0),
+            _ => self.complete_at_ms.max(self.last_timestamp_ms).map(|since_ms| (now_ms - since_ms).max(0)),
+        }
+    }
+
+    /// `None` if the copy may hold other records at this offset.
+    fn clamp(&self, committed: &GroupOffset) -> Option<GroupOffset> {
+        let copied = self.copied.filter(|_| self.is_verified)?;
+        let offset = committed.offset.min(copied.end).max(copied.start);
+        let leader_epoch = committed.leader_epoch.filter(|_| offset == committed.offset);
+        Some(GroupOffset { offset, leader_epoch, ..committed.clone() })
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Partitions {
+    pub(super) all: BTreeMap<TopicPartition, Partition>,
+}
+
+impl Partitions {
+    pub(super) fn of_topic(
+        &mut self,
+        topic: &TopicName,
+    ) -> impl Iterator<Item = (&TopicPartition, &mut Partition)> {
+        self.all
+            .range_mut(TopicPartition::new(topic.clone(), 0)..=TopicPartition::new(topic.clone(), i32::MAX))
+    }
+
+    pub(super) fn reports(&self, now_ms: i64) -> Vec<PartitionReport> {
+        let report = |(name, one): (&TopicPartition, &Partition)| PartitionReport {
+            topic: name.topic.clone(),
+            partition: name.partition,
+            end_offset: one.copied.map(|copied| copied.end),
+            source_end_offset: one.source_end,
+            complete: one.is_complete(),
+            records: one.records,
+            bytes: one.bytes,
+            lag: one.lag(),
+            lag_ms: one.lag_ms(now_ms),
+            error: one.error().cloned(),
+        };
+        self.all.iter().map(report).collect()
+    }
+
+    /// The part of `description` that the target can take.
+    pub(super) fn applicable(&self, description: &Description, refused: &[TopicName]) -> Description {
+        let mut applicable = description.clone();
+        applicable.topics.retain(|topic| refused.binary_search(&topic.name).is_err());
+        for group in &mut applicable.groups {
+            let clamped = |offset: &GroupOffset| self.all.get(&offset.topic_partition())?.clamp(offset);
+            group.offsets = group.offsets.iter().filter_map(clamped).collect();
+        }
+        applicable.groups.retain(|group| !group.offsets.is_empty());
+        applicable
+    }
+}

@@ -1,0 +1,44 @@
+//! The runtime of a copy, and the signals that stop it.
+
+use std::io;
+
+use klamm_cli_base::exit::{Exit, Signals};
+use klamm_cli_base::output::warn_directly;
+use klamm_cli_base::runtime::Runtime;
+use klamm_storage::disk::return_large_allocations;
+use klamm_types::task;
+use tokio::sync::mpsc;
+
+/// They read and check batches while the main thread writes.
+const WORKERS: usize = 2;
+
+/// Runs a command that calls [`super::copy`], which handles signals itself.
+pub fn block_on(work: impl Future<Output = anyhow::Result<Exit>>) -> anyhow::Result<Exit> {
+    return_large_allocations();
+    let runtime = Runtime::new(WORKERS)?;
+    let outcome = runtime.block_on(work);
+    runtime.shutdown_timeout(std::time::Duration::ZERO);
+    outcome
+}
+
+/// Reaches the latest copy. It is set once the signals are being watched.
+static LISTENER: parking_lot::Mutex<Option<mpsc::Sender<Exit>>> = parking_lot::Mutex::new(None);
+
+/// Delivers the first signal. A second one, or one that arrives after the receiver is dropped, ends the process: the
+/// target may be unresponsive, and a copy can be killed at any moment.
+pub(super) fn first_signal() -> io::Result<mpsc::Receiver<Exit>> {
+    let (sender, receiver) = mpsc::channel(1);
+    if LISTENER.lock().replace(sender).is_some() {
+        return Ok(receiver);
+    }
+    let mut signals = Signals::all()?;
+    task::spawn(async move {
+        let first = signals.next().await;
+        if LISTENER.lock().as_ref().is_some_and(|listener| listener.try_send(first).is_ok()) {
+            signals.next().await;
+            warn_directly("stopped without waiting for the target; the next run continues the copy");
+        }
+        std::process::exit(Exit::Interrupted.code().into());
+    });
+    Ok(receiver)
+}
