@@ -90,8 +90,8 @@ pub struct MirrorWrite {
     pub from: Option<Offset>,
     /// Whole batches, as the source stores them.
     pub batches: Bytes,
-    /// Advances the log start offset after the append. An offset beyond the log end empties the log and restarts it
-    /// there.
+    /// The source's log start offset, which the log follows. If it is beyond the log end, the log is emptied and
+    /// restarts there. Needs `from`.
     pub log_start_offset: Option<Offset>,
 }
 
@@ -118,10 +118,11 @@ impl MirrorWrite {
         self.from.replace(end) != Some(end)
     }
 
-    fn to_data(&self) -> MirrorPartitionData {
+    fn to_data(&self, min_leader_epoch: LeaderEpoch) -> MirrorPartitionData {
         MirrorPartitionData {
             topic_id: self.topic_id,
             index: self.partition.partition,
+            min_leader_epoch: min_leader_epoch.0,
             from_offset: self.from.map_or(-1, |offset| offset.0),
             log_start_offset: self.log_start_offset.map_or(-1, |offset| offset.0),
             records: Some(Records::Inline(self.batches.clone())),
@@ -161,6 +162,8 @@ pub struct Mirrors {
     cluster: Cluster,
 }
 
+/// A write, and the lowest leader epoch in which it may be served.
+type Fenced = (MirrorWrite, LeaderEpoch);
 type Outcome = Result<MirrorPartitionResult, ClientError>;
 
 impl Mirrors {
@@ -177,7 +180,13 @@ impl Mirrors {
                 "the broker is not klamm, or a version of klamm without mirror topics".to_owned(),
             ));
         }
-        Ok(self.described(Some(&[])).await?.obstacle.map(|why| why.to_string()))
+        match self.described(Some(&[])).await {
+            Ok(response) => Ok(response.obstacle.map(|why| why.to_string())),
+            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {
+                Ok(Some("the active controller runs Apache Kafka or an older klamm".to_owned()))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Creates a copy and returns its ID. If the same copy exists, only missing partitions are added, and the configs
@@ -207,7 +216,8 @@ impl Mirrors {
         state: MirrorState,
         source: &MirrorSource,
     ) -> Result<(), ClientError> {
-        self.alter(with_source(request(MirrorAction::Demote, name, id), state, source)).await.map(drop)
+        self.alter(with_source(request(MirrorAction::Demote, name, id), state, source)).await?;
+        self.until_applied(name, id, None).await
     }
 
     /// Describes those of the named topics that exist, in any state; or with `None`, all that are or were copies.
@@ -233,6 +243,7 @@ impl Mirrors {
                 .map(|open| transaction(partition, open.producer_id, open.first_offset))
                 .collect(),
         };
+        let writes = writes.into_iter().map(|write| (write, LeaderEpoch::UNKNOWN)).collect();
         let outcomes = self.write_all(writes, false).await.into_iter().zip(indexes);
         outcomes.map(|(outcome, index)| outcome.map(|result| log_of(index, result))).collect()
     }
@@ -268,36 +279,32 @@ impl Mirrors {
             let request = request(MirrorAction::Cut, name, id);
             self.alter(AlterMirrorTopicRequest { partitions: vec![cut], ..request }).await
         };
-        self.cluster.retrying(attempt).await.map(drop)
+        self.cluster.retrying(attempt).await?;
+        self.until_applied(name, id, Some(index)).await
     }
 
     /// Makes a copy an ordinary topic: ends verbatim writes, aborts open transactions, raises the leader epochs, and
     /// forgets the source's producers. Every partition needs a leader. Repeating it completes an interrupted promotion.
     pub async fn promote(&self, name: &TopicName, id: Uuid) -> Result<Promoted, ClientError> {
         self.alter(request(MirrorAction::Stop, name.as_str(), id)).await?;
-        let aborted = self.cluster.retrying(|| self.finish_promotion(name, id)).await?;
-        Ok(Promoted { topic: self.describe_one(name.as_str(), id).await?, aborted })
+        self.cluster.retrying(|| self.finish_promotion(name, id)).await?;
+        // Producers do not retry, so every leader must know before they are started.
+        let topic = self.describe_one(name.as_str(), id).await?;
+        let mut aborted = Vec::new();
+        for (index, result) in self.ask_leaders(name, &topic, |_, it| !it.promotions.is_empty()).await? {
+            let ended = result.aborted_transactions.iter();
+            aborted.extend(ended.map(|ended| transaction(index, ended.producer_id, ended.first_offset)));
+        }
+        Ok(Promoted { topic, aborted })
     }
 
     /// Fails with FENCED_LEADER_EPOCH if a leader changes in between.
-    async fn finish_promotion(
-        &self,
-        name: &TopicName,
-        id: Uuid,
-    ) -> Result<Vec<MirrorTransaction>, ClientError> {
+    async fn finish_promotion(&self, name: &TopicName, id: Uuid) -> Result<(), ClientError> {
         let topic = self.describe_one(name.as_str(), id).await?;
-        let indexes = (0..)
-            .zip(&topic.partitions)
-            .filter(|(_, it)| topic.state != MirrorState::Promoted || !it.promotions.is_empty());
-        let indexes: Vec<i32> = indexes.map(|(index, _)| index).collect();
-        let writes =
-            indexes.iter().map(|index| MirrorWrite::nothing(TopicPartition::new(name.clone(), *index), id));
         let mut request = request(MirrorAction::Promote, name.as_str(), id);
-        let mut aborted = Vec::new();
-        for (outcome, &index) in self.write_all(writes.collect(), true).await.into_iter().zip(&indexes) {
-            let result = outcome?;
-            let ended = result.aborted_transactions.iter();
-            aborted.extend(ended.map(|ended| transaction(index, ended.producer_id, ended.first_offset)));
+        for (index, result) in
+            self.ask_leaders(name, &topic, |_, _| topic.state == MirrorState::Stopping).await?
+        {
             request.highest_producer_id = request.highest_producer_id.max(result.highest_producer_id);
             request.partitions.push(AlterMirrorPartition {
                 index,
@@ -308,8 +315,32 @@ impl Mirrors {
                 ..Default::default()
             });
         }
-        self.alter(request).await?;
-        Ok(aborted)
+        self.alter(request).await.map(drop)
+    }
+
+    /// Waits until the leaders of the chosen partitions have applied `topic`, and returns their results. If the topic is
+    /// no longer being copied, they abort its open transactions.
+    async fn ask_leaders(
+        &self,
+        name: &TopicName,
+        topic: &MirrorTopic,
+        is_chosen: impl Fn(i32, &MirrorPartition) -> bool,
+    ) -> Result<Vec<(i32, MirrorPartitionResult)>, ClientError> {
+        let chosen =
+            || (0..).zip(&topic.partitions).filter(|(index, partition)| is_chosen(*index, partition));
+        let write = |index| MirrorWrite::nothing(TopicPartition::new(name.clone(), index), topic.id);
+        let writes = chosen().map(|(index, partition)| (write(index), partition.leader_epoch)).collect();
+        let outcomes = self.write_all(writes, !topic.state.is_copying()).await;
+        chosen().zip(outcomes).map(|((index, _), outcome)| Ok((index, outcome?))).collect()
+    }
+
+    /// Waits until the leader of one partition, or those of all, have applied the last change to a copy.
+    async fn until_applied(&self, name: &str, id: Uuid, only: Option<i32>) -> Result<(), ClientError> {
+        let topic = self.describe_one(name, id).await?;
+        // The topic exists, so its name is valid.
+        let Ok(name) = TopicName::new(name) else { return Ok(()) };
+        let is_chosen = |index, _: &_| topic.state.is_copying() && only.is_none_or(|only| only == index);
+        self.ask_leaders(&name, &topic, is_chosen).await.map(drop)
     }
 
     async fn describe_one(&self, name: &str, id: Uuid) -> Result<MirrorTopic, ClientError> {
@@ -344,7 +375,7 @@ impl Mirrors {
     }
 
     /// Repeats the writes that may still succeed.
-    async fn write_all(&self, mut writes: Vec<MirrorWrite>, aborts: bool) -> Vec<Outcome> {
+    async fn write_all(&self, mut writes: Vec<Fenced>, aborts: bool) -> Vec<Outcome> {
         let (clock, options) = (self.cluster.clock(), self.cluster.options());
         let (start, mut failures) = (clock.elapsed(), 0);
         let mut outcomes = BTreeMap::new();
@@ -352,7 +383,7 @@ impl Mirrors {
         while !open.is_empty() {
             let mut stale = BTreeSet::new();
             for (at, result) in self.write_once(&writes, &std::mem::take(&mut open), aborts).await {
-                let write = &mut writes[at];
+                let (write, _) = &mut writes[at];
                 let end = result.as_ref().map_or(Offset::UNKNOWN, |result| Offset(result.log_end_offset));
                 match result.and_then(|result| checked(result, &write.partition)) {
                     Err(error)
@@ -379,16 +410,11 @@ impl Mirrors {
     }
 
     /// Sends one request to each leader, and then waits for all of them.
-    async fn write_once(
-        &self,
-        writes: &[MirrorWrite],
-        open: &[usize],
-        aborts: bool,
-    ) -> Vec<(usize, Outcome)> {
+    async fn write_once(&self, writes: &[Fenced], open: &[usize], aborts: bool) -> Vec<(usize, Outcome)> {
         let mut outcomes = Vec::with_capacity(open.len());
         let mut by_leader: BTreeMap<BrokerId, Vec<usize>> = BTreeMap::new();
         for &at in open {
-            match self.cluster.leader_now(&writes[at].partition).await {
+            match self.cluster.leader_now(&writes[at].0.partition).await {
                 Ok((leader, _)) => by_leader.entry(leader).or_default().push(at),
                 Err(error) => outcomes.push((at, Err(error))),
             }
@@ -400,7 +426,7 @@ impl Mirrors {
                 // The broker's error is more specific than a timeout here.
                 timeout_ms: i32::try_from(timeout.as_millis() / 2).unwrap_or(i32::MAX),
                 abort_transactions: aborts,
-                partitions: places.iter().map(|at| writes[*at].to_data()).collect(),
+                partitions: places.iter().map(|at| writes[*at].0.to_data(writes[*at].1)).collect(),
                 ..Default::default()
             };
             let pending = self.cluster.connection(leader, Channel::Produce).await.and_then(|connection| {

@@ -28,6 +28,7 @@ use klamm_protocol::messages::unregister_controller_response::UnregisterControll
 
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::{handle_unclean_shutdown, leave, leave_where};
+use super::mirror::check_node;
 
 /// PLAINTEXT, SSL, SASL_PLAINTEXT and SASL_SSL.
 const SECURITY_PROTOCOLS: std::ops::RangeInclusive<i16> = 0..=3;
@@ -104,6 +105,7 @@ fn check(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Result<(
         return invalid(format!("Unknown security protocol {}.", other.security_protocol));
     }
     check_size(request)?;
+    check_node(context.image(), request.features.iter().map(|feature| &feature.name))?;
     check_duplicate_registration(context, request)?;
     check_directories(context, request)?;
     check_features(context, &request.features)
@@ -259,7 +261,8 @@ pub(super) fn register_controller(
         ..RegisterControllerRecord::default()
     };
     let records = vec![MetadataRecord::from(record)];
-    match context.apply(&records) {
+    let checked = check_node(context.image(), request.features.iter().map(|feature| &feature.name));
+    match checked.and_then(|()| context.apply(&records)) {
         Ok(()) => Decision { records, response },
         Err(rejection) => {
             response.reject(&rejection);

@@ -151,6 +151,7 @@ fn add_partitions(
 ) -> Result<Vec<MetadataRecord>, Rejection> {
     context.authorization.topic(Operation::Alter, &requested.name)?;
     let topic = context.image().topic(&requested.name).cloned().ok_or_else(unknown_topic)?;
+    super::mirror::check_writable(&topic)?;
     let has = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let reject = |message| Err(Rejection::new(ErrorCode::InvalidPartitions, message));
     if requested.count == has {

@@ -30,6 +30,15 @@ pub(super) fn create(
     context: &mut Context<'_>,
     request: &CreateTopicsRequest,
 ) -> Decision<CreateTopicsResponse> {
+    create_as(context, request, None)
+}
+
+/// With `id`, the request has one topic, which gets that ID.
+pub(super) fn create_as(
+    context: &mut Context<'_>,
+    request: &CreateTopicsRequest,
+    id: Option<Uuid>,
+) -> Decision<CreateTopicsResponse> {
     let mut records = Vec::new();
     let mut topics = Vec::with_capacity(request.topics.len());
     let twice = repeated(request.topics.iter().map(|topic| topic.name.as_str()));
@@ -44,9 +53,9 @@ pub(super) fn create(
                 Err(Rejection::new(ErrorCode::InvalidRequest, "Found multiple entries for this topic."))
             }
             (Some(rejection), _) => Err(rejection.clone()),
-            _ if may_all => create_one(context, topic, request.validate_only),
+            _ if may_all => create_one(context, topic, id, request.validate_only),
             _ => match context.authorization.topic(Operation::Create, &topic.name) {
-                Ok(_) => create_one(context, topic, request.validate_only),
+                Ok(_) => create_one(context, topic, id, request.validate_only),
                 Err(denied) => Err(denied.into()),
             },
         };
@@ -91,6 +100,7 @@ type CreatedTopic = (Vec<MetadataRecord>, CreatableTopicResult);
 fn create_one(
     context: &mut Context<'_>,
     topic: &CreatableTopic,
+    id: Option<Uuid>,
     validate_only: bool,
 ) -> Result<CreatedTopic, Rejection> {
     let name = check_name(context.image(), &topic.name)?;
@@ -100,7 +110,7 @@ fn create_one(
         Uuid::ZERO
     } else {
         context.charge(replicas.len())?;
-        (context.generate_id)()
+        id.unwrap_or_else(|| (context.generate_id)())
     };
     let records = topic_records(context.image(), &name, topic_id, &settings, &replicas);
     let mut result = CreatableTopicResult {

@@ -43,7 +43,9 @@ impl Mirror {
         Some(state.into())
     }
 
-    pub(super) fn to_tags(&self) -> UnknownTags {
+    /// The tagged fields of its PartitionRecord.
+    #[must_use]
+    pub fn to_tags(&self) -> UnknownTags {
         let mut tags = UnknownTags::default();
         // Encoding fails only for strings that are longer than a request can carry.
         if let Ok(bytes) = encode_to_bytes(&*self.0, 0) {

@@ -109,6 +109,10 @@ impl ReplicaContext {
         self.touched.fetch_and(!bit, Ordering::AcqRel) & bit != 0
     }
 
+    pub(super) fn clock(&self) -> &dyn Clock {
+        &*self.clock
+    }
+
     /// Milliseconds on a monotonic clock.
     #[must_use]
     pub fn now_ms(&self) -> i64 {

@@ -37,6 +37,7 @@ pub use leader::{
     LogOffsets, ReplicaFetch,
 };
 pub use manager::Partitions;
+pub use partition::mirror::{MirrorLog, VerbatimBatches};
 pub use partition::{
     Accepted, Acks, Durability, Isolation, Partition, PartitionError, ReadOutcome, ReadSpec,
 };

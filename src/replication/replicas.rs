@@ -45,7 +45,7 @@ impl Partition {
         count: bool,
     ) -> Result<(ReadOutcome, bool), PartitionError> {
         let (mut locked, start) = self.lock_to_read(spec, Log::log_end_offset)?;
-        let PartitionState { log, role: Role::Leader(leader) } = &mut *locked else {
+        let PartitionState { log, role: Role::Leader(leader), .. } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
         let outcome = read_log(log, spec, start, log.log_end_offset());

@@ -3,6 +3,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use klamm_metadata::Mirror;
 use klamm_storage::Log;
 use klamm_types::{BrokerId, LeaderEpoch};
 use parking_lot::MutexGuard;
@@ -28,6 +29,8 @@ pub(super) enum Role {
 pub(super) struct PartitionState {
     pub(super) log: Log,
     pub(super) role: Role,
+    /// As of the current leader epoch.
+    pub(super) mirror: Option<Mirror>,
 }
 
 impl PartitionState {

@@ -67,7 +67,7 @@ impl Partition {
     ) -> Result<Option<VerificationGuard>, PartitionError> {
         self.check_online()?;
         let mut locked = self.lock();
-        let PartitionState { log, role: Role::Leader(_) } = &mut *locked else {
+        let PartitionState { log, role: Role::Leader(_), .. } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
         Ok(log.begin_verification(request, now_ms)?)

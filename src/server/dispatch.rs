@@ -11,6 +11,7 @@ use klamm_net::{Peer, Reply, Served, Service, Unauthenticated};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
+use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
 use klamm_protocol::messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest;
@@ -24,6 +25,7 @@ use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
@@ -47,8 +49,8 @@ use crate::broker::Broker;
 use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{
     acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topic_partitions, fetch,
-    find_coordinator, groups, list_offsets, log_dirs, metadata, offset_for_leader_epoch, produce, producers,
-    sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
+    find_coordinator, groups, list_offsets, log_dirs, metadata, mirror, offset_for_leader_epoch, produce,
+    producers, sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
 };
 use crate::quorum;
 use crate::request::refusals::Refusable;
@@ -173,6 +175,9 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
         groups::share::delete_share_group_offsets(&broker.groups, call)
     }),
     decided::<UnregisterControllerRequest, _>(),
+    decided::<AlterMirrorTopicRequest, _>(),
+    decided::<DescribeMirrorTopicsRequest, _>(),
+    named(ApiKey::WriteMirrorRecords, |broker, _, call| mirror::write(&broker.core, call)),
 ]);
 
 /// A share coordinator API, which only brokers may call.

@@ -55,6 +55,7 @@ pub use log::{
     Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,
     dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
+pub use log::{CopyMode, MirrorCheckpoint, PROMOTION_EPOCH_STEP};
 pub use offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 pub use options::LogOptions;
 pub use producer_state::{ActiveProducer, AppendOrigin};

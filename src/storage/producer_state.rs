@@ -186,6 +186,8 @@ pub(super) struct ProducerStateManager {
     /// The state covers all batches before this offset.
     end_offset: Offset,
     last_snapshot_offset: Offset,
+    /// Where the log stopped being a copy. The producers of the batches before it are forgotten there.
+    forget_offset: Option<Offset>,
 }
 
 impl ProducerStateManager {
@@ -199,7 +201,21 @@ impl ProducerStateManager {
     }
 
     pub(super) fn set_end_offset(&mut self, offset: Offset) {
+        if self.forget_offset.is_some_and(|at| (self.end_offset..=offset).contains(&at)) {
+            self.producers.retain(|_, producer| producer.transaction_first_offset.is_some());
+        }
         self.end_offset = offset;
+    }
+
+    /// A negative offset sets none.
+    pub(super) fn set_forget_offset(&mut self, offset: Offset) {
+        self.forget_offset = Some(offset).filter(|offset| offset.0 >= 0);
+        self.set_end_offset(self.end_offset);
+    }
+
+    /// By first offset.
+    pub(super) fn open_transactions(&self) -> impl Iterator<Item = (Offset, ProducerId)> {
+        self.ongoing.iter().map(|(first, producer_id)| (*first, *producer_id))
     }
 
     pub(super) fn snapshots(&self) -> &BTreeSet<Offset> {
@@ -279,7 +295,15 @@ impl ProducerStateManager {
         header: &BatchHeader,
         marker: Option<&Marker>,
     ) -> Option<AbortedTransaction> {
+        // Producers are forgotten before the first batch after the forget offset, and after the last one before it.
+        self.set_end_offset(header.last_offset());
+        let aborted = self.apply(header, marker);
         self.end_offset = header.next_offset();
+        self.set_end_offset(self.end_offset);
+        aborted
+    }
+
+    fn apply(&mut self, header: &BatchHeader, marker: Option<&Marker>) -> Option<AbortedTransaction> {
         if !header.has_producer() {
             return None;
         }
@@ -461,6 +485,7 @@ impl ProducerStateManager {
                         self.expire(now_ms, expiration_ms);
                     }
                     (self.end_offset, self.last_snapshot_offset) = (offset, offset);
+                    self.set_end_offset(offset);
                     return Ok(());
                 }
                 Err(why) => {
@@ -526,6 +551,17 @@ impl ProducerStateManager {
         self.snapshots.insert(self.end_offset);
         self.last_snapshot_offset = self.end_offset;
         Ok(Some(self.end_offset))
+    }
+
+    /// Writes a snapshot at `end`, the log end offset, even if one exists.
+    pub(super) fn retake_snapshot(
+        &mut self,
+        location: &LogLocation,
+        end: Offset,
+    ) -> Result<Option<Offset>, StorageError> {
+        self.set_end_offset(end);
+        self.last_snapshot_offset = Offset::ZERO;
+        self.take_snapshot(location)
     }
 
     fn entries(&self) -> impl ExactSizeIterator<Item = SnapshotEntry> + '_ {

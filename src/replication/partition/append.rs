@@ -12,7 +12,7 @@ use crate::writer::Writer;
 
 /// The result of the leader's checks before an append.
 #[derive(Clone, Copy)]
-struct Admission {
+pub(super) struct Admission {
     leader_epoch: LeaderEpoch,
     is_alone: bool,
     acks: Acks,
@@ -30,6 +30,11 @@ impl Partition {
         now_ms: i64,
     ) -> Result<Accepted, PartitionError> {
         let mut locked = self.lock_in_epoch(current_leader_epoch)?;
+        if writer.ends_transactions()
+            && let Some(accepted) = Self::skip_marker(&locked, batch)
+        {
+            return Ok(accepted);
+        }
         let admission = self.admit(&locked, acks)?;
         let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
         self.notify_append(locked, admission, writer, appended.size);
@@ -60,6 +65,18 @@ impl Partition {
     }
 
     fn admit(&self, locked: &PartitionState, acks: Acks) -> Result<Admission, PartitionError> {
+        // A follower may not know yet that the topic was promoted.
+        if matches!(locked.role, Role::Leader(_)) {
+            self.check_writable(locked)?;
+        }
+        self.admit_replicated(locked, acks)
+    }
+
+    pub(super) fn admit_replicated(
+        &self,
+        locked: &PartitionState,
+        acks: Acks,
+    ) -> Result<Admission, PartitionError> {
         let Role::Leader(leader) = &locked.role else { return Err(PartitionError::NotLeader) };
         let is_alone = leader.is_alone();
         if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.isr_params()) {
@@ -70,7 +87,13 @@ impl Partition {
     }
 
     /// Advances the high watermark, releases the lock, and wakes the requests that wait for the `size` appended bytes.
-    fn notify_append(&self, mut locked: Locked<'_>, admission: Admission, writer: Writer, size: usize) {
+    pub(super) fn notify_append(
+        &self,
+        mut locked: Locked<'_>,
+        admission: Admission,
+        writer: Writer,
+        size: usize,
+    ) {
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         drop(locked);

@@ -5,6 +5,7 @@
 //! (see `leader`). A follower takes it from its leader. Waiters are woken after the lock is released.
 
 mod append;
+pub(crate) mod mirror;
 pub(crate) mod read;
 
 use std::path::PathBuf;
@@ -14,9 +15,10 @@ use std::sync::{Arc, Weak};
 use arc_swap::ArcSwap;
 use klamm_config::{MessageTimestampType, TopicConfig};
 use klamm_metadata::PartitionRegistration;
+use klamm_protocol::mirror::MirrorState;
 use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
-use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicPartition, Uuid};
+use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
@@ -56,6 +58,13 @@ pub enum PartitionError {
         /// The high watermark.
         end: Offset,
     },
+    #[error("topic {topic} {}", state.remedy())]
+    ReadOnly { topic: TopicName, state: MirrorState },
+    /// A request for a copy does not apply in this state.
+    #[error("topic {topic} is in {} state, which does not allow this", state.name())]
+    MirrorState { topic: TopicName, state: MirrorState },
+    #[error("the write continues offset {requested}, but the log ends at {end}")]
+    NotAtLogEnd { requested: Offset, end: Offset },
     #[error(transparent)]
     Append(#[from] AppendError),
     #[error(transparent)]
@@ -215,7 +224,7 @@ impl Partition {
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
-            log: Mutex::new(PartitionState { log, role }),
+            log: Mutex::new(PartitionState { log, role, mirror: None }),
             waiters: Waiters::default(),
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
@@ -243,10 +252,15 @@ impl Partition {
     /// Applies the partition's metadata, and returns whether the leader epoch changed. An older registration is
     /// ignored.
     pub fn become_leader_or_follower(&self, registration: &PartitionRegistration) -> bool {
+        let (node, epoch) = (self.context.node(), registration.epoch());
+        let may_cut = registration.mirror.is_some() && epoch > self.leader_epoch();
+        let _no_flush = may_cut.then(|| self.flushing.lock());
         let mut locked = self.lock();
         let in_sync_before = locked.in_sync();
-        let (node, epoch) = (self.context.node(), registration.epoch());
         let is_new = epoch > self.leader_epoch();
+        if is_new {
+            self.follow_mirror(&mut locked, registration);
+        }
         if is_new && registration.leader_id() == node {
             self.make_leader(&mut locked, registration);
         } else if is_new {
@@ -271,7 +285,9 @@ impl Partition {
     /// Records the epoch's start offset before anything is appended in it (KAFKA-7415).
     fn make_leader(&self, locked: &mut PartitionState, registration: &PartitionRegistration) {
         let end = locked.log.log_end_offset();
-        locked.log.assign_epoch_start(registration.epoch(), end);
+        if !locked.mirror_state().is_copying() {
+            locked.log.assign_epoch_start(registration.epoch(), end);
+        }
         let leader = Leader::new(self.context.node().0, registration, end, self.context.now_ms());
         if leader.is_alone() {
             // Without other replicas, everything recovered after a shutdown is committed.
@@ -423,7 +439,8 @@ impl Partition {
     pub fn delete_records_before(&self, offset: Option<Offset>) -> Result<Offset, PartitionError> {
         self.check_online()?;
         let mut locked = self.lock();
-        let PartitionState { log, role: Role::Leader(_) } = &mut *locked else {
+        self.check_writable(&locked)?;
+        let PartitionState { log, role: Role::Leader(_), .. } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
         let (start, end) = (log.log_start_offset(), log.high_watermark());

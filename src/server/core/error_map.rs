@@ -83,7 +83,11 @@ pub fn of_partition(error: &PartitionError) -> ErrorCode {
         PartitionError::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
         PartitionError::Deleted => ErrorCode::UnknownTopicOrPartition,
         PartitionError::Offline => ErrorCode::KafkaStorageError,
-        PartitionError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+        PartitionError::OffsetOutOfRange { .. } | PartitionError::NotAtLogEnd { .. } => {
+            ErrorCode::OffsetOutOfRange
+        }
+        // No client retries this code.
+        PartitionError::ReadOnly { .. } | PartitionError::MirrorState { .. } => ErrorCode::PolicyViolation,
         PartitionError::Append(error) => of_append(error),
         PartitionError::Read(error) => of_read(error),
         PartitionError::Storage(error) => of_storage(error),

@@ -113,6 +113,8 @@ fn response(
     request: &ApiVersionsRequest,
     version: i16,
 ) -> ApiVersionsResponse {
+    // Other clients guess the version of Kafka from the list.
+    let apis = apis.filter(|api| !api.key.is_private() || request.client_software_name == "klamm");
     supported_features.retain(|feature| version >= LEVEL_0_FROM || feature.min_version > 0);
     let image = controller.image();
     let api_keys = apis.map(|api| ApiVersion {

@@ -9,6 +9,7 @@ use klamm_net::Reply;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
+use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
 use klamm_protocol::messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest;
@@ -20,6 +21,7 @@ use klamm_protocol::messages::create_partitions_request::CreatePartitionsRequest
 use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
@@ -82,6 +84,8 @@ decided! {
     ControllerRegistrationRequest => register_controller,
     AssignReplicasToDirsRequest => assign_replicas_to_dirs,
     UnregisterControllerRequest => unregister_controller,
+    AlterMirrorTopicRequest => alter_mirror_topic,
+    DescribeMirrorTopicsRequest => describe_mirror_topics,
 }
 
 /// The handler of every [`ControllerRequest`] request.

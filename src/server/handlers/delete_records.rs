@@ -60,14 +60,14 @@ pub fn handle(core: &Arc<Core>, mut call: Call) -> Result<Reply, DecodeError> {
 }
 
 /// A log start offset that has advanced on the leader.
-struct Trimmed {
-    partition: Arc<Partition>,
-    offset: Offset,
+pub(super) struct Trimmed {
+    pub(super) partition: Arc<Partition>,
+    pub(super) offset: Offset,
 }
 
 impl Trimmed {
     /// Waits until the lowest log start offset of the live replicas has reached `self.offset`.
-    async fn low_watermark(&self, core: &Core, deadline: Duration) -> Result<Offset, ErrorCode> {
+    pub(super) async fn low_watermark(&self, core: &Core, deadline: Duration) -> Result<Offset, ErrorCode> {
         loop {
             // Register before checking, so that no change is missed in between.
             let waiter = Waiter::new(i64::MAX);

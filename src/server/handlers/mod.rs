@@ -17,6 +17,7 @@ pub(crate) mod leader_hints;
 pub(crate) mod list_offsets;
 pub(crate) mod log_dirs;
 pub(crate) mod metadata;
+pub(crate) mod mirror;
 pub(crate) mod nearest_replica;
 pub(crate) mod offset_for_leader_epoch;
 pub(crate) mod partition_state;

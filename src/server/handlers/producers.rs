@@ -34,7 +34,7 @@ pub fn init(
     if (request.producer_id < 0) != (request.producer_epoch < 0) {
         return call.reply(&init_response(Err(ErrorCode::InvalidRequest)));
     }
-    if let Some(id) = coordinator.services.producer_ids.next() {
+    if let Some(id) = coordinator.services.producer_ids.next(&coordinator.core.image()) {
         return call.reply(&init_response(Ok(id)));
     }
     let (core, services) = (Arc::clone(&coordinator.core), Arc::clone(&coordinator.services));

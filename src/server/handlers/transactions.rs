@@ -196,7 +196,7 @@ fn with_producer_ids<M: Message + Default + Send + 'static>(
     request: Request,
     pick: fn(Response) -> Option<M>,
 ) -> Reply {
-    if !broker.transactions.services.producer_ids.is_empty() {
+    if !broker.transactions.services.producer_ids.is_empty(&broker.core.image()) {
         return ask_one(broker, call, &id, request, pick);
     }
     let broker = Arc::clone(broker);

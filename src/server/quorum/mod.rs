@@ -21,6 +21,7 @@ use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequest;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
+use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
 use klamm_protocol::messages::alter_user_scram_credentials_request::AlterUserScramCredentialsRequest;
@@ -36,6 +37,7 @@ use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
@@ -131,6 +133,8 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     }),
     needs::<UpdateRaftVoterRequest, _>(Operation::ClusterAction, peers::update_voter),
     decided::<UnregisterControllerRequest, _>(),
+    decided::<AlterMirrorTopicRequest, _>(),
+    decided::<DescribeMirrorTopicsRequest, _>(),
 ]);
 
 impl ControllerService {

@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
+use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_storage::Log;
 use klamm_types::ProducerId;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::core::Core;
 
@@ -19,18 +20,25 @@ pub struct ProducerIds {
 }
 
 impl ProducerIds {
-    pub fn next(&self) -> Option<ProducerId> {
-        self.block.lock().next().map(ProducerId)
+    pub fn next(&self, image: &Image) -> Option<ProducerId> {
+        self.usable(image).next().map(ProducerId)
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.block.lock().is_empty()
+    pub fn is_empty(&self, image: &Image) -> bool {
+        self.usable(image).is_empty()
+    }
+
+    /// Drops a block from before a promotion: the promoted topic may have batches with its ids.
+    fn usable(&self, image: &Image) -> MutexGuard<'_, Range<i64>> {
+        let mut block = self.block.lock();
+        block.start = block.start.max(image.producer_id_floor());
+        block
     }
 
     /// The next id, allocating a new block if necessary.
     pub async fn next_or_refill(&self, core: &Core) -> Result<ProducerId, ErrorCode> {
         loop {
-            if let Some(id) = self.next() {
+            if let Some(id) = self.next(&core.image()) {
                 return Ok(id);
             }
             self.refill(core).await?;
@@ -40,7 +48,7 @@ impl ProducerIds {
     /// Allocates a new block if the current one is exhausted.
     pub async fn refill(&self, core: &Core) -> Result<(), ErrorCode> {
         let _refilling = self.refill.lock().await;
-        while self.is_empty() {
+        while self.is_empty(&core.image()) {
             let request = AllocateProducerIdsRequest {
                 broker_id: core.id.0,
                 broker_epoch: core.controller.broker_epoch(),

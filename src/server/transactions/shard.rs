@@ -82,7 +82,7 @@ impl Shard for transactions::Shard {
         services: &TransactionServices,
         step: Step<'_, Self>,
     ) -> Result<Effects<Self>, LogError> {
-        let mut producer_ids = || services.producer_ids.next();
+        let mut producer_ids = || services.producer_ids.next(around.image);
         let surroundings = StepContext {
             now: around.now,
             image: around.image,

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_types::{Offset, ProducerId};
 
-use super::Log;
+use super::{CopyMode, Log};
 use crate::cleaner::{CompactionRules, LastRecord};
 use crate::disk::Access;
 use crate::error::StorageError;
@@ -120,7 +120,9 @@ impl Log {
         let dirty =
             &self.segments[self.segment_slot(first_dirty)..active.max(self.segment_slot(first_dirty))];
         let mut uncleanable = self.last_stable_offset().min(self.segments[active].base);
-        if rules.min_compaction_lag_ms > 0 {
+        if self.copy_mode == CopyMode::Restore {
+            uncleanable = start;
+        } else if rules.min_compaction_lag_ms > 0 {
             let newest_ms = now_ms.saturating_sub(rules.min_compaction_lag_ms);
             for segment in dirty {
                 if segment.largest_or_modified_ms(&self.location)? > newest_ms {

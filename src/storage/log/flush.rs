@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klamm_types::Offset;
 
-use super::Log;
+use super::{Log, MIRROR_FILE};
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
@@ -95,8 +95,9 @@ impl Log {
                 );
             }
         }
-        if self.has_unsynced_topic_id {
-            let path = self.location.named(PARTITION_METADATA_FILE);
+        let names = [PARTITION_METADATA_FILE].into_iter().chain(self.mirror.as_ref().map(|_| MIRROR_FILE));
+        for name in names.filter(|_| self.has_unsynced_topic_id) {
+            let path = self.location.named(name);
             files
                 .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
         }

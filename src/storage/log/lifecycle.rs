@@ -7,8 +7,8 @@ use std::sync::{Arc, Weak};
 
 use klamm_types::{Offset, TopicPartition, Uuid};
 
-use super::Log;
 use super::aborted::AbortChecks;
+use super::{CopyMode, Log};
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
@@ -97,6 +97,8 @@ impl Log {
             aborts: AbortChecks::default(),
             cleaner_point: None,
             cleaning: Weak::new(),
+            copy_mode: CopyMode::None,
+            mirror: None,
         };
         if let Some(topic_id) = topic_id {
             log.assign_topic_id(topic_id)?;
@@ -156,6 +158,8 @@ impl Log {
             aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
             cleaning: Weak::new(),
+            copy_mode: CopyMode::None,
+            mirror: loaded.mirror.map(Box::new),
         };
         if log.flushed_offset < log.log_end_offset {
             log.unflushed_since_ms = Some(now_ms);

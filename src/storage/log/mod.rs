@@ -16,6 +16,7 @@ mod append;
 mod clean;
 mod flush;
 mod lifecycle;
+mod mirror;
 mod producer_history;
 mod read;
 mod relocate;
@@ -33,6 +34,7 @@ pub(super) use clean::{Replacement, SourceSegment};
 pub use flush::FlushTicket;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
+pub use mirror::{CopyMode, MIRROR_FILE, MirrorCheckpoint, PROMOTION_EPOCH_STEP};
 pub use read::{ReadSlice, ReadStart};
 pub use relocate::{CopyChunk, dir_name_for_future};
 pub use retention::Deleted;
@@ -91,6 +93,9 @@ pub struct Log {
     cleaner_point: Option<Offset>,
     /// The abort flag of the cleaning in progress.
     cleaning: Weak<AtomicBool>,
+    copy_mode: CopyMode,
+    /// Set if the log has a `mirror-checkpoint`.
+    mirror: Option<Box<MirrorCheckpoint>>,
 }
 
 impl Log {
@@ -218,7 +223,9 @@ impl Log {
     /// The end offset of an epoch, for OffsetForLeaderEpoch and divergence checks in Fetch.
     #[must_use]
     pub fn epoch_end_offset(&self, epoch: LeaderEpoch) -> EpochEnd {
-        self.epochs.end_of(epoch, self.log_end_offset)
+        // A copy does not record its own leader's epoch, nor a source epoch whose records have not arrived yet.
+        let latest = self.epochs.latest().filter(|_| self.copy_mode != CopyMode::None);
+        self.epochs.end_of(latest.map_or(epoch, |latest| epoch.min(latest)), self.log_end_offset)
     }
 
     /// Records that a new leader epoch starts at `start`, the log end offset, before its first append (KAFKA-7415). The

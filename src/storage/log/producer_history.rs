@@ -38,6 +38,9 @@ impl Log {
         header: &BatchHeader,
     ) -> Result<VecDeque<BatchMetadata>, StorageError> {
         let mut found = VecDeque::with_capacity(BATCHES_MAX);
+        let from = self.mirror_checkpoint().producers_from;
+        let is_known =
+            |batch: &BatchHeader| batch.base_offset >= from && is_same_producer_epoch(batch, header);
         let mut left = SCAN_BYTES_MAX;
         let mut window = vec![0; SCAN_WINDOW];
         for segment in self.segments[..=self.segment_slot(before)].iter().rev() {
@@ -57,7 +60,7 @@ impl Log {
                 if scanned.base_offset >= before {
                     break;
                 }
-                if let Some(batch) = scanned.header.filter(|batch| is_same_producer_epoch(batch, header)) {
+                if let Some(batch) = scanned.header.filter(is_known) {
                     if traces.len() == BATCHES_MAX {
                         traces.pop_front();
                     }

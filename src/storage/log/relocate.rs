@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
-use super::Log;
 use super::lifecycle::capped_dir_name;
+use super::{Log, MirrorCheckpoint};
 use crate::error::{AppendError, ReadError, StorageError};
 
 /// Higher than every epoch in a log.
@@ -33,12 +33,14 @@ pub struct CopyChunk {
     start: Offset,
     /// The current log's end offset.
     end: Offset,
+    mirror: MirrorCheckpoint,
 }
 
 impl Log {
     /// Reads about `max_bytes`, and at least one batch, for a future log that ends at `from`.
     pub fn copy_chunk(&self, from: Offset, max_bytes: usize) -> Result<CopyChunk, StorageError> {
-        let (start, end) = (self.local_log_start_offset, self.log_end_offset);
+        let (start, end, mirror) =
+            (self.local_log_start_offset, self.log_end_offset, self.mirror_checkpoint());
         // The current log may have been trimmed or truncated since, and the future log follows it.
         let from = from.max(start).min(end);
         let slice = match self.read(from, end, max_bytes, true) {
@@ -49,10 +51,10 @@ impl Log {
             }
         };
         if slice.region.is_empty() {
-            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end });
+            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end, mirror });
         }
         let bytes = slice.region.read().map_err(StorageError::io("read a segment of", &self.location.dir))?;
-        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end })
+        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end, mirror })
     }
 
     /// Returns the bytes appended and the remaining lag in offsets. A corrupt batch is an error and is not copied.
@@ -61,6 +63,12 @@ impl Log {
         copy_chunk: &CopyChunk,
         now_ms: i64,
     ) -> Result<(usize, i64), StorageError> {
+        if copy_chunk.mirror.cut != self.mirror_checkpoint().cut {
+            // The current log was cut, perhaps below what is here. The chunk was read for the old end offset.
+            self.apply_cut(copy_chunk.mirror.cut, Offset::ZERO, now_ms)?;
+            return Ok((0, copy_chunk.end.0.max(1)));
+        }
+        self.set_mirror_checkpoint(copy_chunk.mirror)?;
         // Gaps between batches are normal. If records were deleted before they were copied, restart at the new offset.
         let is_cut_off = self.log_end_offset < copy_chunk.start;
         let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < copy_chunk.from;
@@ -86,7 +94,7 @@ impl Log {
         );
         self.high_watermark = self.high_watermark.max(current.high_watermark);
         self.advance_log_start(current.log_start_offset);
-        self.cleaner_point = current.cleaner_point;
+        (self.cleaner_point, self.copy_mode) = (current.cleaner_point, current.copy_mode);
         self.producers.adopt(&current.producers);
         self.epochs.clone_from(&current.epochs);
         (self.has_unstored_epochs, self.has_unwritten_epoch) = (true, current.has_unwritten_epoch);

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use klamm_types::Offset;
 
-use super::Log;
+use super::{CopyMode, Log};
 use crate::error::{ReadError, StorageError};
 use crate::segment::Segment;
 
@@ -32,7 +32,7 @@ impl Log {
             return Ok(false);
         }
         let mut due = self.count_below_log_start();
-        if self.options.delete_old_segments {
+        if self.options.delete_old_segments && self.copy_mode != CopyMode::Restore {
             due =
                 due.max(self.count_retention_ms_breached(now_ms)?).max(self.count_retention_size_breached());
         }

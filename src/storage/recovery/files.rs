@@ -12,6 +12,7 @@ use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::rename_to_kept;
+use crate::log::MIRROR_FILE;
 use crate::log_files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
 };
@@ -32,6 +33,7 @@ pub(super) struct Files {
     pub(super) lost_last: Option<Offset>,
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
+    pub(super) has_mirror: bool,
 }
 
 /// Lists the directory once, removes temporary files, and completes swaps.
@@ -163,6 +165,7 @@ impl Files {
         } else {
             self.has_metadata |= name == PARTITION_METADATA_FILE;
             self.has_epochs |= name == LEADER_EPOCH_FILE;
+            self.has_mirror |= name == MIRROR_FILE;
         }
     }
 }

@@ -33,6 +33,7 @@ use super::disk::read_small;
 use super::error::StorageError;
 use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
+use super::log::MirrorCheckpoint;
 use super::log_files::{LogLocation, Suffix};
 use super::options::LogOptions;
 use super::producer_state::{Marker, ProducerStateManager};
@@ -84,6 +85,7 @@ pub(super) struct LoadedLog {
     /// Segments whose indexes were rebuilt.
     pub(super) unsynced_indexes: Vec<Offset>,
     pub(super) recovered: Recovered,
+    pub(super) mirror: Option<MirrorCheckpoint>,
 }
 
 pub(super) fn load(
@@ -120,7 +122,9 @@ pub(super) fn load(
         unsynced_snapshots: Vec::new(),
         unsynced_indexes: Vec::new(),
         recovered: Recovered::default(),
+        mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
     };
+    loaded.producers.set_forget_offset(loaded.mirror.map_or(Offset::UNKNOWN, |it| it.producers_from));
     let loader = LogLoader { location, deletions, options, hints, now_ms };
     losses::log_missing_segments(&loader, &loaded, &files);
     let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());

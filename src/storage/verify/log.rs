@@ -24,6 +24,7 @@ use crate::damage::has_entries;
 use crate::disk::Disk;
 use crate::inspect::Content;
 use crate::kept::KEPT_SUFFIX;
+use crate::log::MIRROR_FILE;
 use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::producer_snapshot;
 use crate::reader::DirKind;
@@ -298,7 +299,10 @@ impl Names {
             |what: &str, remedy| Finding::damage(path.clone(), what, remedy).with_severity(Severity::Note);
         if let Some(Content::MetadataSnapshot(offset, epoch)) = Content::of(name) {
             self.metadata_snapshots.push((offset, epoch, path));
-        } else if matches!(name, LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | quorum::STATE_FILE) {
+        } else if matches!(
+            name,
+            LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | MIRROR_FILE | quorum::STATE_FILE
+        ) {
             // These are checked separately.
         } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
             self.has_cleaned = true;

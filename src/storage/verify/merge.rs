@@ -280,11 +280,13 @@ impl MergeState {
 
     fn follow(&mut self, context: &Context, unit: &Unit, events: Vec<Event>) -> io::Result<()> {
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
+        let epochs = context.epochs.as_deref().unwrap_or_default();
         for event in events {
             match event {
                 Event::Run(run) => {
                     // After corrupt bytes, sequence gaps are expected.
-                    if let Some(anomaly) = self.producers.run(&run).filter(|_| !self.is_damaged) {
+                    let anomaly = self.producers.run(&run).filter(|it| !it.may_follow_promotion(epochs));
+                    if let Some(anomaly) = anomaly.filter(|_| !self.is_damaged) {
                         let finding = Finding::damage(&*path, anomaly.what, Remedy::Nothing);
                         self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
                     }
@@ -292,16 +294,21 @@ impl MergeState {
                 Event::Open { producer_id, offset, has_records } => {
                     self.producers.opened(producer_id, offset, has_records);
                 }
-                Event::End(end) => self.ended(&path, &end)?,
+                Event::End(end) => self.ended(&path, &end, epochs)?,
                 Event::Snapshot(offset) => self.snapshot(context, offset)?,
             }
         }
         Ok(())
     }
 
-    fn ended(&mut self, path: &std::path::Path, end: &End) -> io::Result<()> {
+    fn ended(
+        &mut self,
+        path: &std::path::Path,
+        end: &End,
+        epochs: &[(LeaderEpoch, Offset)],
+    ) -> io::Result<()> {
         let (anomaly, aborted) = self.producers.ended(end);
-        if let Some(anomaly) = anomaly {
+        if let Some(anomaly) = anomaly.filter(|it| !it.may_follow_promotion(epochs)) {
             let finding = Finding::damage(path, anomaly.what, Remedy::Nothing);
             self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
         }

@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, HashMap};
 use klamm_record::{
     BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, advance_sequence,
 };
-use klamm_types::{Offset, ProducerEpoch, ProducerId};
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
+use crate::log::PROMOTION_EPOCH_STEP;
 use crate::producer_snapshot::SnapshotEntry;
 
 /// The most producers tracked per log. Beyond that, the oldest are dropped and no longer checked.
@@ -211,7 +212,20 @@ pub(super) struct Aborted {
 pub(super) struct ProducerAnomaly {
     pub(super) position: u64,
     pub(super) offset: Offset,
+    /// The producer's previous batch, or -1.
+    previous: Offset,
     pub(super) what: String,
+}
+
+impl ProducerAnomaly {
+    /// Whether the log may have been promoted since the previous batch, which makes this another cluster's producer. A
+    /// promotion shows as a jump of the leader epoch, also in copies of the log.
+    pub(super) fn may_follow_promotion(&self, epochs: &[(LeaderEpoch, Offset)]) -> bool {
+        let slot = |offset: Offset| epochs.partition_point(|(_, start)| *start <= offset);
+        let between =
+            epochs.get(slot(self.previous).saturating_sub(1)..slot(self.offset)).unwrap_or_default();
+        between.windows(2).any(|pair| pair[1].0.0.saturating_sub(pair[0].0.0) >= PROMOTION_EPOCH_STEP)
+    }
 }
 
 /// The producer state replayed from the log.
@@ -262,7 +276,13 @@ impl Producers {
                 was_seen: true,
             },
         );
-        anomaly.map(|what| ProducerAnomaly { position: run.position, offset: run.first_offset, what })
+        let previous = known.map_or(Offset::UNKNOWN, |known| known.last_offset);
+        anomaly.map(|what| ProducerAnomaly {
+            position: run.position,
+            offset: run.first_offset,
+            previous,
+            what,
+        })
     }
 
     /// Applies the first batch of a transaction.
@@ -290,6 +310,7 @@ impl Producers {
         let anomaly = known.filter(|known| end.epoch < known.epoch).map(|known| ProducerAnomaly {
             position: end.position,
             offset: end.offset,
+            previous: known.last_offset,
             what: format!(
                 "the marker of producer {} has epoch {}, an earlier batch has {}",
                 end.producer_id, end.epoch, known.epoch
