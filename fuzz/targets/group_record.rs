@@ -16,7 +16,7 @@ fuzz_target!(
         while let (Some(key), Some(value)) = (pieces.next(), pieces.next()) {
             let value = (!value.is_empty()).then_some(value);
             let Ok(record) = GroupRecord::decode(Some(&key), value.as_ref()) else { continue };
-            if !matches!(record, GroupRecord::ForeignGroup { .. } | GroupRecord::Unread { .. }) {
+            if !matches!(record, GroupRecord::Unread { .. }) {
                 let (key, value) = record.encode().expect("read but not written");
                 let again = GroupRecord::decode(Some(&key), value.as_ref()).expect("written but not read");
                 assert_eq!(again.encode().expect("written"), (key, value));

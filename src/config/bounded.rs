@@ -8,6 +8,7 @@ use super::layers::BrokerLayers;
 use super::table;
 
 /// The group's key `KIND.NAME`, with the broker's `group.KIND.NAME`, `group.KIND.min.NAME` and `group.KIND.max.NAME`.
+/// Not every key has both bounds.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Bounded {
     key: &'static str,
@@ -18,8 +19,12 @@ pub(super) struct Bounded {
 
 impl Bounded {
     pub(super) fn build(layers: &BrokerLayers, key: &'static str) -> Result<Self, ConfigError> {
-        let int = |bound| layers.int(&broker_key(key, bound));
-        Ok(Self { key, default: int("")?, min: int("min.")?, max: int("max.")? })
+        let bound = |side, none| {
+            let name = broker_key(key, side);
+            if table::find(Scope::Broker, &name).is_some() { layers.int(&name) } else { Ok(none) }
+        };
+        let default = layers.int(&broker_key(key, ""))?;
+        Ok(Self { key, default, min: bound("min.", i32::MIN)?, max: bound("max.", i32::MAX)? })
     }
 
     /// The group's effective value, clamped to the current bounds, which may have changed since it was set.
@@ -47,6 +52,8 @@ impl Bounded {
 
 fn broker_key(key: &str, bound: &str) -> String {
     let (kind, name) = key.split_once('.').unwrap_or_default();
+    // The bound of `streams.num.standby.replicas` is `group.streams.max.standby.replicas`.
+    let name = if bound.is_empty() { name } else { name.trim_start_matches("num.") };
     format!("group.{kind}.{bound}{name}")
 }
 
@@ -56,7 +63,7 @@ pub(super) fn override_value(overrides: &BTreeMap<String, String>, key: &str) ->
     table::find(Scope::Group, key)?.parse(text).ok()
 }
 
-/// The member timeouts of consumer groups and share groups.
+/// The member timeouts of consumer, share and streams groups.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct MemberTimeouts {
     pub session_timeout_ms: i32,

@@ -7,6 +7,7 @@ use super::broker::BrokerConfig;
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::share::ShareSettings;
+use super::streams::StreamsSettings;
 
 /// Which conversions between the classic and the consumer protocol are allowed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,8 +39,8 @@ pub struct GroupSettings {
     pub offsets_topic_segment_bytes: i32,
     /// `offsets.topic.compression.codec`, Kafka's number.
     pub offsets_topic_codec: i8,
-    /// `group.coordinator.rebalance.protocols` has `consumer`.
-    pub serves_consumer_protocol: bool,
+    /// `group.coordinator.rebalance.protocols`
+    pub rebalance_protocols: Vec<String>,
     /// `group.consumer.assignors`, the default first.
     pub consumer_assignors: Vec<String>,
     /// `group.consumer.max.size`
@@ -49,6 +50,7 @@ pub struct GroupSettings {
     /// `group.consumer.regex.refresh.interval.ms`
     pub consumer_regex_refresh_interval_ms: i64,
     pub share: ShareSettings,
+    pub streams: StreamsSettings,
     consumer_times: BoundedTimeouts,
 }
 
@@ -67,10 +69,7 @@ impl GroupSettings {
             offsets_topic_segment_bytes: layers.int("offsets.topic.segment.bytes")?,
             offsets_topic_codec: i8::try_from(layers.integer("offsets.topic.compression.codec")?)
                 .unwrap_or(0),
-            serves_consumer_protocol: layers
-                .list("group.coordinator.rebalance.protocols")?
-                .iter()
-                .any(|protocol| protocol.eq_ignore_ascii_case("consumer")),
+            rebalance_protocols: layers.list("group.coordinator.rebalance.protocols")?,
             consumer_assignors: layers.list("group.consumer.assignors")?,
             consumer_max_size: layers.size("group.consumer.max.size")?,
             consumer_migration: migration(
@@ -78,6 +77,7 @@ impl GroupSettings {
             ),
             consumer_regex_refresh_interval_ms: layers.integer("group.consumer.regex.refresh.interval.ms")?,
             share: ShareSettings::build(layers)?,
+            streams: StreamsSettings::build(layers)?,
             consumer_times: BoundedTimeouts {
                 session_timeout: Bounded::build(layers, "consumer.session.timeout.ms")?,
                 heartbeat_interval: Bounded::build(layers, "consumer.heartbeat.interval.ms")?,
@@ -90,7 +90,8 @@ impl GroupSettings {
     /// heartbeat interval.
     pub fn check_group(&self, overrides: &BTreeMap<String, String>) -> Result<(), ConfigError> {
         self.consumer_times.check(overrides)?;
-        self.share.check_group(overrides)
+        self.share.check_group(overrides)?;
+        self.streams.check_group(overrides)
     }
 
     /// The effective timeouts of a consumer group with these overrides, clamped to the current bounds.

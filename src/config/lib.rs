@@ -32,6 +32,7 @@ mod quotas;
 mod replication;
 mod sasl;
 mod share;
+mod streams;
 pub mod table;
 mod throttled;
 mod tls;
@@ -70,6 +71,7 @@ pub use share::{
     DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE, DELAY_ENABLE, DeliverySettings, ShareCoordinatorSettings,
     ShareOffsetReset, ShareSettings,
 };
+pub use streams::{STREAMS_ASSIGNOR, StreamsGroupSettings, StreamsSettings};
 pub use throttled::ThrottledReplicas;
 pub use tls::{
     ClientAuth, InvalidTlsSetting, KeyStore, ListenerTls, ServerVerification, Source, TlsSettings,

@@ -11,6 +11,7 @@ use super::group::{ClassicState, Group};
 use super::records::GroupRecord;
 use super::state::State;
 use super::step::Step;
+use super::timers::Timer;
 
 /// From this version on, a missing group is GROUP_ID_NOT_FOUND.
 const NOT_FOUND_FROM: i16 = 6;
@@ -34,9 +35,13 @@ impl State {
     }
 
     pub(super) fn list_groups(&self, states: &[Str], types: &[Str]) -> Vec<ListedGroup> {
-        let allows = |filter: &[Str], name: &str| {
-            filter.is_empty() || filter.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
+        // Kafka's filter spells the state NotReady as `not_ready`.
+        let is = |wanted: &Str, name: &str| {
+            wanted.eq_ignore_ascii_case(name)
+                || (name == "NotReady" && wanted.eq_ignore_ascii_case("not_ready"))
         };
+        let allows =
+            |filter: &[Str], name: &str| filter.is_empty() || filter.iter().any(|wanted| is(wanted, name));
         let listed = self.groups.iter().filter(|(_, group)| {
             allows(states, group.state_name()) && allows(types, group.group_type().name())
         });
@@ -58,13 +63,9 @@ impl State {
             }
             Some(Group::Classic(group)) if group.state == ClassicState::Empty => None,
             Some(Group::Consumer(group)) if group.is_empty() => None,
-            Some(Group::Classic(_) | Group::Consumer(_)) => Some(has_members(group_id)),
+            Some(Group::Streams(group)) if group.is_empty() => None,
+            Some(Group::Classic(_) | Group::Consumer(_) | Group::Streams(_)) => Some(has_members(group_id)),
             Some(Group::Share(_)) => return self.delete_share_group(step, token, group_id),
-            // klamm cannot tell whether a streams group has members, so it must not delete one.
-            Some(Group::Foreign(_)) => {
-                let message = format!("klamm does not support the type of group {group_id}");
-                Some(ApiError::new(ErrorCode::NonEmptyGroup, message))
-            }
         };
         if error.is_none() {
             for tombstone in self.offsets.tombstones_of_group(group_id) {
@@ -86,7 +87,11 @@ impl State {
             }
             Some(Group::Consumer(group)) => group.tombstones(),
             Some(Group::Share(group)) => group.tombstones(),
-            Some(Group::Foreign(_)) | None => Vec::new(),
+            Some(Group::Streams(group)) => {
+                step.timers.cancel(group_id, Timer::InitialDelay);
+                group.tombstones()
+            }
+            None => Vec::new(),
         };
         for tombstone in tombstones {
             self.write(step, tombstone);

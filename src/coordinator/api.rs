@@ -9,6 +9,7 @@ use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGrou
 use klamm_protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_protocol::messages::delete_groups_response::DeletableGroupResult;
 use klamm_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequest;
 use klamm_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponse;
@@ -29,6 +30,9 @@ use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
 use klamm_protocol::messages::share_group_describe_response::DescribedGroup as DescribedShareGroup;
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use klamm_protocol::messages::streams_group_describe_response::DescribedGroup as DescribedStreamsGroup;
+use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
+use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_types::{ProducerEpoch, ProducerId};
@@ -90,6 +94,8 @@ pub enum Request {
     ShareGroupDescribe(Str),
     /// The initialized partitions of a share group; empty for any other group id.
     SharePartitions(Str),
+    StreamsGroupHeartbeat(StreamsGroupHeartbeatRequest),
+    StreamsGroupDescribe(Str),
 }
 
 /// A TxnOffsetCommit request.
@@ -120,6 +126,12 @@ pub enum Response {
     DeleteShareGroupOffsets(DeleteShareGroupOffsetsResponse),
     ShareGroupDescribe(DescribedShareGroup),
     SharePartitions(Partitions),
+    /// The caller creates the missing internal topics on the client's behalf.
+    StreamsGroupHeartbeat {
+        response: StreamsGroupHeartbeatResponse,
+        missing_topics: Vec<CreatableTopic>,
+    },
+    StreamsGroupDescribe(DescribedStreamsGroup),
 }
 
 /// The result of a call: records to append, and responses to send once the records are committed.

@@ -14,6 +14,7 @@
 //! | `group/classic` | JoinGroup, SyncGroup and the classic rebalance |
 //! | `group/consumer` | KIP-848: server-side assignment and reconciliation |
 //! | `group/share` | KIP-932: share group membership and assignment |
+//! | `group/streams` | KIP-1071: topologies, and the assignment of their tasks |
 //! | `assignor` | the uniform, range and simple assignors |
 //! | `offsets` | offset commit, fetch, deletion and expiration, including transactional offsets |
 //! | `records`, `log` | the record format of `__consumer_offsets`; batching and replay |
@@ -41,12 +42,13 @@ pub use api::{ApiError, Client, ClientRequest, Effects, Request, Response, Token
 pub use assignor::{Assignor, AssignorError, GroupSpec, Partitions, Subscriber};
 pub use group::{
     ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, ConsumerGroup, Group, GroupType,
-    InitialDelay, ShareGroup, StateChange, StateReport, StateTask,
+    InitialDelay, MISSING_INTERNAL_TOPICS, ShareGroup, StateChange, StateReport, StateTask, StreamsGroup,
+    summarize,
 };
 pub use log::{LogError, batches_of, replay};
 pub use offsets::CommittedOffset;
 pub use partition::{group_partition, is_group_id};
-pub use records::{ForeignKind, GroupRecord, RecordError};
+pub use records::{GroupRecord, RecordError};
 pub use shard::{GroupSummary, Shard, TopicChanges};
 pub use step::{Now, StepContext};
 pub use timers::Timers;

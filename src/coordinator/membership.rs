@@ -28,23 +28,22 @@ impl State {
         if let Err((code, member_id)) = self.check_join(step, request) {
             return step.effects.respond(token, Response::JoinGroup(join_error(code, member_id)));
         }
-        if let Some(Group::Consumer(group)) = self.groups.get(&request.group_id) {
-            if !group.is_empty() {
+        match self.groups.get(&request.group_id) {
+            Some(Group::Consumer(group)) if !group.is_empty() => {
                 let joined = self.join_consumer_group(step, client, version, request);
                 let response = joined.unwrap_or_else(|error| join_error(error.code, Str::empty()));
                 return step.effects.respond(token, Response::JoinGroup(response));
             }
-            // An empty consumer group is replaced by a classic group.
-            for tombstone in group.tombstones() {
-                self.write(step, tombstone);
-            }
-        }
-        if !self.groups.contains_key(&request.group_id) {
-            if !request.member_id.is_empty() {
+            Some(Group::Classic(_)) => {}
+            _ if !request.member_id.is_empty() => {
                 let rejected = join_error(ErrorCode::UnknownMemberId, request.member_id.clone());
                 return step.effects.respond(token, Response::JoinGroup(rejected));
             }
-            self.create_classic_group(step, &request.group_id);
+            // An empty consumer or streams group is replaced, and its offsets remain.
+            _ => {
+                self.write_group_tombstones(step, &request.group_id);
+                self.create_classic_group(step, &request.group_id);
+            }
         }
         if let Some(Group::Classic(group)) = self.groups.get_mut(&request.group_id) {
             group.join(step, &Join { token, client, version, request });
@@ -59,10 +58,13 @@ impl State {
         if !allowed.contains(&request.session_timeout_ms) {
             return Err((ErrorCode::InvalidSessionTimeout, request.member_id.clone()));
         }
-        if matches!(self.groups.get(&request.group_id), Some(Group::Share(_) | Group::Foreign(_))) {
-            return Err((ErrorCode::InconsistentGroupProtocol, Str::empty()));
+        match self.groups.get(&request.group_id) {
+            Some(Group::Streams(group)) if group.is_empty() => Ok(()),
+            Some(Group::Share(_) | Group::Streams(_)) => {
+                Err((ErrorCode::InconsistentGroupProtocol, Str::empty()))
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// A group is written to the log at its first member's first request.

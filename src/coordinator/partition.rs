@@ -9,10 +9,13 @@ pub fn is_group_id(group_id: &str) -> bool {
 /// The absolute value of the id's Java `hashCode`, modulo the partition count.
 #[must_use]
 pub fn group_partition(group_id: &str, partitions: i32) -> i32 {
-    let hash =
-        group_id.encode_utf16().fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
     // As in Kafka's `abs`, `i32::MIN` maps to 0.
-    hash.checked_abs().unwrap_or(0) % partitions.max(1)
+    java_hash(group_id).checked_abs().unwrap_or(0) % partitions.max(1)
+}
+
+/// Java's `String.hashCode`.
+pub(crate) fn java_hash(text: &str) -> i32 {
+    text.encode_utf16().fold(0, |hash: i32, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 #[cfg(test)]

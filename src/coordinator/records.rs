@@ -1,7 +1,5 @@
 //! The records of `__consumer_offsets`, byte-compatible with Kafka's. A key starts with a two-byte record type and a
 //! value with a two-byte version; a `None` value is a tombstone.
-//!
-//! Records of streams groups stay in the log, but memory only tracks that the group id is in use.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use klamm_protocol::messages::consumer_group_current_member_assignment_key::ConsumerGroupCurrentMemberAssignmentKey;
@@ -34,7 +32,18 @@ use klamm_protocol::messages::share_group_target_assignment_member_key::ShareGro
 use klamm_protocol::messages::share_group_target_assignment_member_value::ShareGroupTargetAssignmentMemberValue;
 use klamm_protocol::messages::share_group_target_assignment_metadata_key::ShareGroupTargetAssignmentMetadataKey;
 use klamm_protocol::messages::share_group_target_assignment_metadata_value::ShareGroupTargetAssignmentMetadataValue;
+use klamm_protocol::messages::streams_group_current_member_assignment_key::StreamsGroupCurrentMemberAssignmentKey;
+use klamm_protocol::messages::streams_group_current_member_assignment_value::StreamsGroupCurrentMemberAssignmentValue;
+use klamm_protocol::messages::streams_group_member_metadata_key::StreamsGroupMemberMetadataKey;
+use klamm_protocol::messages::streams_group_member_metadata_value::StreamsGroupMemberMetadataValue;
 use klamm_protocol::messages::streams_group_metadata_key::StreamsGroupMetadataKey;
+use klamm_protocol::messages::streams_group_metadata_value::StreamsGroupMetadataValue;
+use klamm_protocol::messages::streams_group_target_assignment_member_key::StreamsGroupTargetAssignmentMemberKey;
+use klamm_protocol::messages::streams_group_target_assignment_member_value::StreamsGroupTargetAssignmentMemberValue;
+use klamm_protocol::messages::streams_group_target_assignment_metadata_key::StreamsGroupTargetAssignmentMetadataKey;
+use klamm_protocol::messages::streams_group_target_assignment_metadata_value::StreamsGroupTargetAssignmentMetadataValue;
+use klamm_protocol::messages::streams_group_topology_key::StreamsGroupTopologyKey;
+use klamm_protocol::messages::streams_group_topology_value::StreamsGroupTopologyValue;
 use klamm_protocol::{DecodeError, Decoder, EncodeError, Encoder, Message, Str};
 use thiserror::Error;
 
@@ -55,13 +64,7 @@ macro_rules! records {
         #[allow(missing_docs, reason = "the names are Kafka's")]
         pub enum GroupRecord {
             $($variant($key, Option<$value>),)*
-            /// A streams group was created or deleted.
-            ForeignGroup {
-                kind: ForeignKind,
-                group_id: Str,
-                exists: bool,
-            },
-            /// A record that is not loaded: details of a streams group, or a type from a newer Kafka.
+            /// A record of a type from a newer Kafka.
             Unread {
                 record_type: i16,
             },
@@ -85,11 +88,6 @@ macro_rules! records {
                         Ok(Self::OffsetCommit(key, read_value(value)?))
                     }
                     $(<$key as Message>::TYPE => Ok(Self::$variant(read(key, 0)?, read_value(value)?)),)*
-                    <StreamsGroupMetadataKey as Message>::TYPE => {
-                        let key: StreamsGroupMetadataKey = read(key, 0)?;
-                        let exists = value.is_some();
-                        Ok(Self::ForeignGroup { kind: ForeignKind::Streams, group_id: key.group_id, exists })
-                    }
                     record_type => Ok(Self::Unread { record_type }),
                 }
             }
@@ -102,17 +100,11 @@ macro_rules! records {
                         Ok((write(<$key as Message>::TYPE, key, 0)?, value.transpose()?))
                     })*
                     // Never written by klamm.
-                    Self::ForeignGroup { .. } | Self::Unread { .. } => Ok((Bytes::new(), None)),
+                    Self::Unread { .. } => Ok((Bytes::new(), None)),
                 }
             }
         }
     };
-}
-
-/// A group type that klamm does not coordinate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ForeignKind {
-    Streams,
 }
 
 /// Kafka's version 0 offset commit key, which has the same fields as version 1.
@@ -156,9 +148,34 @@ records! {
     ShareGroupStatePartitionMetadata(
         ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue
     ) version |_| 0;
+    StreamsGroupMetadata(StreamsGroupMetadataKey, StreamsGroupMetadataValue) version |_| 0;
+    StreamsGroupMemberMetadata(StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue) version |_| 0;
+    StreamsGroupTargetAssignmentMetadata(
+        StreamsGroupTargetAssignmentMetadataKey, StreamsGroupTargetAssignmentMetadataValue
+    ) version |_| 0;
+    StreamsGroupTargetAssignmentMember(
+        StreamsGroupTargetAssignmentMemberKey, StreamsGroupTargetAssignmentMemberValue
+    ) version |_| 0;
+    StreamsGroupCurrentMemberAssignment(
+        StreamsGroupCurrentMemberAssignmentKey, StreamsGroupCurrentMemberAssignmentValue
+    ) version |_| 0;
+    StreamsGroupTopology(StreamsGroupTopologyKey, StreamsGroupTopologyValue) version |_| 0;
 }
 
 impl GroupRecord {
+    /// For a streams group record: the group id, and whether it is a tombstone.
+    pub(crate) fn of_streams_group(&self) -> Option<(&Str, bool)> {
+        match self {
+            Self::StreamsGroupMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::StreamsGroupMemberMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::StreamsGroupTargetAssignmentMetadata(key, value) => Some((&key.group_id, value.is_none())),
+            Self::StreamsGroupTargetAssignmentMember(key, value) => Some((&key.group_id, value.is_none())),
+            Self::StreamsGroupCurrentMemberAssignment(key, value) => Some((&key.group_id, value.is_none())),
+            Self::StreamsGroupTopology(key, value) => Some((&key.group_id, value.is_none())),
+            _ => None,
+        }
+    }
+
     /// For a share group record: the group id, and whether it is a tombstone.
     pub(crate) fn of_share_group(&self) -> Option<(&Str, bool)> {
         match self {

@@ -11,7 +11,7 @@ use klamm_types::{Offset, ProducerId};
 
 use super::api::{ApiError, ClientRequest, Effects, Request, Response};
 use super::assignor::Partitions;
-use super::group::{Group, StateReport};
+use super::group::{Group, GroupType, StateReport};
 use super::offsets::CommittedOffset;
 use super::records::GroupRecord;
 use super::state::State;
@@ -54,7 +54,8 @@ impl Shard {
                 match group {
                     Group::Classic(group) => group.loaded(step),
                     Group::Share(group) => group.loaded(step),
-                    Group::Consumer(_) | Group::Foreign(_) => {}
+                    Group::Streams(group) => group.loaded(step),
+                    Group::Consumer(_) => {}
                 }
             }
             state.consumer_groups_loaded(step);
@@ -79,7 +80,8 @@ impl Shard {
             Some(Group::Classic(group)) => group.timer(step, &due.timer),
             Some(Group::Consumer(_)) => state.consumer_group_timer(step, &due),
             Some(Group::Share(_)) => state.share_group_timer(step, &due),
-            Some(Group::Foreign(_)) | None => {}
+            Some(Group::Streams(group)) => group.timer(step, &due.timer),
+            None => {}
         }))
     }
 
@@ -93,8 +95,10 @@ impl Shard {
             state.delete_topic_offsets(step, &changes.gone);
             state.consumer_groups_follow(step, &changes.changed);
             for group in state.groups.values_mut() {
-                if let Group::Share(group) = group {
-                    group.on_topic_changes(step, changes);
+                match group {
+                    Group::Share(group) => group.on_topic_changes(step, changes),
+                    Group::Streams(group) => group.on_topic_changes(&changes.changed),
+                    Group::Classic(_) | Group::Consumer(_) => {}
                 }
             }
         })
@@ -129,14 +133,21 @@ impl Shard {
                 Group::Classic(group) => (group.members.len(), Partitions::default()),
                 Group::Consumer(group) => (group.member_count(), Partitions::default()),
                 Group::Share(group) => (group.member_count(), group.initialized()),
-                Group::Foreign(_) => continue,
+                Group::Streams(group) => (group.member_count(), Partitions::default()),
             };
             let topics = self.state.offsets.of_group(id).into_iter().flatten();
             let topics = topics.map(|(topic, partitions)| {
                 let partitions = partitions.iter().map(|(index, committed)| (*index, committed.offset));
                 (topic.clone(), partitions.collect())
             });
-            group_summaries.push(GroupSummary { id: id.clone(), members, topics: topics.collect(), shared });
+            group_summaries.push(GroupSummary {
+                id: id.clone(),
+                group_type: group.group_type(),
+                state: group.state_name(),
+                members,
+                topics: topics.collect(),
+                shared,
+            });
         }
         group_summaries
     }
@@ -210,6 +221,12 @@ impl State {
             Request::SharePartitions(group_id) => Response::SharePartitions(
                 self.share_group(&group_id).map(|group| group.initialized()).unwrap_or_default(),
             ),
+            Request::StreamsGroupHeartbeat(request) => {
+                self.streams_group_heartbeat(step, &client, version, &request)
+            }
+            Request::StreamsGroupDescribe(group_id) => {
+                Response::StreamsGroupDescribe(self.describe_streams_group(&group_id))
+            }
         };
         step.effects.respond(token, answer);
     }
@@ -227,6 +244,8 @@ fn heartbeat_error(error: ApiError) -> ConsumerGroupHeartbeatResponse {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupSummary {
     pub id: Str,
+    pub group_type: GroupType,
+    pub state: &'static str,
     pub members: usize,
     /// The committed offsets: topics with their partitions.
     pub topics: Vec<(Str, Vec<(i32, i64)>)>,

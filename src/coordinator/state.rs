@@ -70,18 +70,11 @@ impl State {
                     group.apply(value);
                 }
             }
-            GroupRecord::ForeignGroup { kind, group_id, exists: true } => {
-                self.groups.insert(group_id.detached(), Group::Foreign(*kind));
-            }
-            GroupRecord::ForeignGroup { group_id, exists: false, .. } => {
-                if matches!(self.groups.get(group_id), Some(Group::Foreign(_))) {
-                    self.groups.remove(group_id);
-                }
-            }
             GroupRecord::Unread { .. } => {}
-            record => match record.of_share_group() {
-                Some((group_id, is_tombstone)) => self.apply_to_share_group(group_id, is_tombstone, record),
-                None => ConsumerGroup::apply(&mut self.groups, record),
+            record => match (record.of_share_group(), record.of_streams_group()) {
+                (Some((id, is_tombstone)), _) => self.apply_to_share_group(id, is_tombstone, record),
+                (_, Some((id, is_tombstone))) => self.apply_to_streams_group(id, is_tombstone, record),
+                (None, None) => ConsumerGroup::apply(&mut self.groups, record),
             },
         }
     }

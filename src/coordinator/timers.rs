@@ -12,7 +12,7 @@ pub enum Timer {
     Sync,
     /// A member's session timeout, or a pending member's deadline to join.
     Session(Str),
-    /// Consumer group: a member has not revoked its partitions within its rebalance timeout.
+    /// Consumer or streams group: a member has not revoked its assignment within its rebalance timeout.
     Rebalance(Str),
     /// Consumer group: a classic member was told to rejoin and has not.
     Rejoin(Str),
@@ -22,6 +22,8 @@ pub enum Timer {
     RegexRefresh,
     /// Share group: the state task has timed out.
     StateTask,
+    /// Streams group: the first assignment has waited long enough for more members.
+    InitialDelay,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,7 +10,7 @@ use crate::access::authentication::Authenticator;
 use crate::access::certificates::Certificates;
 use crate::access::client_quotas::ClientQuotas;
 use crate::core::Core;
-use crate::groups::GroupCoordinator;
+use crate::groups::{GroupCoordinator, InternalTopics};
 use crate::inter_broker::end_offsets::Leaders;
 use crate::request::census::ConnectionCounts;
 use crate::request::request_times::RequestTimes;
@@ -25,6 +25,7 @@ use crate::transactions::verifier::TransactionVerifier;
 pub(crate) struct Broker {
     pub core: Arc<Core>,
     pub groups: Arc<GroupCoordinator>,
+    pub streams_topics: Arc<InternalTopics>,
     pub transactions: Arc<TransactionCoordinator>,
     pub verifier: TransactionVerifier,
     pub share_states: Arc<ShareCoordinator>,

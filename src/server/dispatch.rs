@@ -167,12 +167,19 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     share_state::<WriteShareGroupStateRequest>(),
     share_state::<DeleteShareGroupStateRequest>(),
     share_state::<ReadShareGroupStateSummaryRequest>(),
+    named(ApiKey::StreamsGroupHeartbeat, |broker, _, call| {
+        groups::streams::heartbeat(&broker.groups, &broker.streams_topics, call)
+    }),
+    named(ApiKey::StreamsGroupDescribe, |broker, _, call| groups::streams::describe(&broker.groups, call)),
     named(ApiKey::DescribeShareGroupOffsets, |broker, _, call| groups::share_offsets::describe(broker, call)),
     named(ApiKey::AlterShareGroupOffsets, |broker, _, call| {
         groups::share::alter_share_group_offsets(&broker.groups, call)
     }),
     named(ApiKey::DeleteShareGroupOffsets, |broker, _, call| {
         groups::share::delete_share_group_offsets(&broker.groups, call)
+    }),
+    named(ApiKey::StreamsGroupTopologyDescriptionUpdate, |broker, _, call| {
+        groups::streams::update_description(&broker.core, &call)
     }),
     decided::<UnregisterControllerRequest, _>(),
     decided::<AlterMirrorTopicRequest, _>(),

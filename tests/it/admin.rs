@@ -68,9 +68,8 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
         assert_eq!(range(ApiKey::InitProducerId), Some((0, 5)), "6 is not stable");
         assert_eq!(range(ApiKey::EndTxn), Some((0, 5)));
         assert_eq!(range(ApiKey::ShareFetch), Some((1, 2)));
-        for absent in [ApiKey::StreamsGroupHeartbeat, ApiKey::PushTelemetry] {
-            assert_eq!(range(absent), None);
-        }
+        assert_eq!(range(ApiKey::StreamsGroupHeartbeat), Some((0, 1)));
+        assert_eq!(range(ApiKey::PushTelemetry), None);
         if version >= 3 {
             let finalized = |name: &str| response.finalized_features.iter().find(|f| f.name == name).unwrap();
             assert_eq!(finalized("metadata.version").max_version_level, 33);

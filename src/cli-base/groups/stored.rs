@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_client::{Committed, ShareOffsets, Subscription, read_assignment, read_subscribed_topics};
-use klamm_coordinator::{ForeignKind, GroupRecord};
+use klamm_coordinator::GroupRecord;
 use klamm_protocol::in_flight::InFlight;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
@@ -35,8 +35,7 @@ pub struct StoredGroup {
     epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: BTreeMap<String, MemberView>,
-    /// Set if the group is of a type that klamm does not coordinate.
-    foreign: Option<ForeignKind>,
+    is_streams: bool,
 }
 
 #[derive(Debug)]
@@ -186,8 +185,8 @@ impl StoredGroups {
                     (member.epoch, member.assignment) = (Some(value.member_epoch), named);
                 }
             }
-            GroupRecord::ForeignGroup { kind, group_id, exists } => {
-                self.group(&group_id).foreign = exists.then_some(kind);
+            GroupRecord::StreamsGroupMetadata(key, value) => {
+                self.group(&key.group_id).is_streams = value.is_some();
             }
             record => self.apply_share(record),
         }
@@ -286,14 +285,14 @@ impl StoredGroup {
             && self.offsets.is_empty()
             && self.classic.is_none()
             && self.epoch.is_none()
-            && self.foreign.is_none()
+            && !self.is_streams
     }
 
     fn kind(&self) -> &'static str {
-        match self.foreign {
-            Some(_) => "streams",
-            None if self.is_share => "share",
-            None if self.epoch.is_some() => "consumer",
+        match self.epoch {
+            _ if self.is_streams => "streams",
+            _ if self.is_share => "share",
+            Some(_) => "consumer",
             None => "classic",
         }
     }

@@ -6,14 +6,14 @@ mod counts;
 mod heartbeats;
 mod metadata_hash;
 mod share;
+mod streams;
 
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
 pub(super) use classic::{Join, join_error, sync_error};
 pub use consumer::ConsumerGroup;
 use klamm_protocol::Str;
 pub use share::{ShareGroup, StateChange, StateReport, StateTask};
-
-use super::records::ForeignKind;
+pub use streams::{MISSING_INTERNAL_TOPICS, StreamsGroup, summarize};
 
 /// Boxed, so that a group that only commits offsets stays small.
 #[derive(Debug)]
@@ -24,8 +24,8 @@ pub enum Group {
     Consumer(Box<ConsumerGroup>),
     /// Members consume partitions cooperatively.
     Share(Box<ShareGroup>),
-    /// A type that klamm does not coordinate; it only reserves the group id.
-    Foreign(ForeignKind),
+    /// The coordinator assigns the tasks of a Kafka Streams application.
+    Streams(Box<StreamsGroup>),
 }
 
 /// The type of a group, as ListGroups names it.
@@ -57,7 +57,7 @@ impl Group {
             Self::Classic(_) => GroupType::Classic,
             Self::Consumer(_) => GroupType::Consumer,
             Self::Share(_) => GroupType::Share,
-            Self::Foreign(ForeignKind::Streams) => GroupType::Streams,
+            Self::Streams(_) => GroupType::Streams,
         }
     }
 
@@ -67,7 +67,7 @@ impl Group {
             Self::Classic(group) => group.state.name(),
             Self::Consumer(group) => group.state_name(),
             Self::Share(group) => group.state_name(),
-            Self::Foreign(_) => "Unknown",
+            Self::Streams(group) => group.state_name(),
         }
     }
 
@@ -77,7 +77,7 @@ impl Group {
             Self::Classic(group) => group.protocol_type.clone().unwrap_or_default(),
             Self::Consumer(_) => Str::from_static("consumer"),
             Self::Share(_) => Str::from_static("share"),
-            Self::Foreign(ForeignKind::Streams) => Str::from_static("streams"),
+            Self::Streams(_) => Str::from_static("streams"),
         }
     }
 
@@ -88,7 +88,7 @@ impl Group {
             Self::Classic(group) => group.is_subscribed_to(topic),
             Self::Consumer(group) => group.is_subscribed_to(topic),
             Self::Share(group) => group.is_subscribed_to(topic),
-            Self::Foreign(_) => true,
+            Self::Streams(group) => group.is_subscribed_to(topic),
         }
     }
 }

@@ -44,7 +44,8 @@ impl State {
                 group.state == ClassicState::Empty && group.pending_members.is_empty()
             }
             Some(Group::Consumer(group)) => group.is_empty(),
-            Some(Group::Share(_) | Group::Foreign(_)) | None => false,
+            Some(Group::Streams(group)) => group.is_empty(),
+            Some(Group::Share(_)) | None => false,
         };
         if is_empty && self.offsets.of_group(group_id).is_none() && !self.offsets.has_pending(group_id) {
             self.write_group_tombstones(step, group_id);
@@ -65,8 +66,8 @@ impl State {
 fn retention_of(group: &Group) -> Option<Since> {
     match group {
         Group::Classic(group) => retention_of_classic(group),
-        Group::Consumer(_) => Some(Since::Commit),
-        Group::Share(_) | Group::Foreign(_) => None,
+        Group::Consumer(_) | Group::Streams(_) => Some(Since::Commit),
+        Group::Share(_) => None,
     }
 }
 

@@ -81,7 +81,8 @@ impl State {
                 group.check_offset_commit(&request.member_id, instance_id, generation)
             }
             Some(Group::Consumer(group)) => group.check_offset_commit(image, version, request),
-            Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound),
+            Some(Group::Streams(group)) => group.check_offset_commit(version, request),
+            Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound),
             // A commit without a generation creates a simple group.
             None if generation < 0 => Ok(()),
             None if version >= GROUP_NOT_FOUND_FROM => Err(ErrorCode::GroupIdNotFound),
@@ -98,16 +99,16 @@ impl State {
             group_id: group.group_id.clone(),
             ..OffsetFetchResponseGroup::default()
         };
+        let (member_id, epoch) = (group.member_id.as_ref(), group.member_epoch);
         let is_readable = match self.groups.get(&group.group_id) {
-            Some(Group::Consumer(known)) => {
-                if let Err(code) = known.check_offset_fetch(group.member_id.as_ref(), group.member_epoch) {
-                    response.error_code = code.code();
-                    return response;
-                }
-                true
-            }
-            Some(Group::Classic(known)) => known.state != ClassicState::Dead,
-            Some(Group::Share(_) | Group::Foreign(_)) | None => false,
+            Some(Group::Consumer(known)) => known.check_offset_fetch(member_id, epoch).map(|()| true),
+            Some(Group::Streams(known)) => known.check_offset_fetch(member_id, epoch).map(|()| true),
+            Some(Group::Classic(known)) => Ok(known.state != ClassicState::Dead),
+            Some(Group::Share(_)) | None => Ok(false),
+        };
+        let is_readable = match is_readable {
+            Ok(is_readable) => is_readable,
+            Err(code) => return OffsetFetchResponseGroup { error_code: code.code(), ..response },
         };
         let Some(requested) = &group.topics else {
             if is_readable {
@@ -209,14 +210,14 @@ impl State {
     fn check_delete(&self, group_id: &Str) -> Result<(), ApiError> {
         match self.groups.get(group_id) {
             _ if !is_group_id(group_id) => Err(ErrorCode::InvalidGroupId.into()),
-            None | Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound.into()),
+            None | Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound.into()),
             Some(Group::Classic(group)) => match group.state {
                 ClassicState::Dead => Err(ErrorCode::GroupIdNotFound.into()),
                 ClassicState::Empty => Ok(()),
                 _ if group.is_of_consumers() => Ok(()),
                 _ => Err(ErrorCode::NonEmptyGroup.into()),
             },
-            Some(Group::Consumer(_)) => Ok(()),
+            Some(Group::Consumer(_) | Group::Streams(_)) => Ok(()),
         }
     }
 }

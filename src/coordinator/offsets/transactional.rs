@@ -13,7 +13,7 @@ use crate::step::Step;
 
 /// From this TxnOffsetCommit version on, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH replace ILLEGAL_GENERATION.
 const SPECIFIC_ERRORS_FROM: i16 = 6;
-/// Disables OffsetCommit's version check: TxnOffsetCommit accepts consumer protocol members in every version.
+/// Disables OffsetCommit's version check: TxnOffsetCommit accepts members with epochs in every version.
 const ANY_MEMBER: i16 = i16::MAX;
 
 impl State {
@@ -64,7 +64,7 @@ impl State {
             Some(Group::Classic(group)) if group.state == ClassicState::Dead => {
                 Err(ErrorCode::CoordinatorNotAvailable)
             }
-            Some(Group::Share(_) | Group::Foreign(_)) => Err(ErrorCode::GroupIdNotFound),
+            Some(Group::Share(_)) => Err(ErrorCode::GroupIdNotFound),
             Some(_) if is_anonymous => Ok(()),
             Some(Group::Classic(group)) if generation < 0 && group.state == ClassicState::Empty => Ok(()),
             Some(Group::Classic(group)) => {
@@ -72,6 +72,9 @@ impl State {
             }
             Some(Group::Consumer(group)) => {
                 group.check_offset_commit(image, ANY_MEMBER, request).map_err(for_old_versions)
+            }
+            Some(Group::Streams(group)) => {
+                group.check_offset_commit(ANY_MEMBER, request).map_err(for_old_versions)
             }
             None if generation < 0 => Ok(()),
             None if version >= SPECIFIC_ERRORS_FROM => Err(ErrorCode::GroupIdNotFound),

@@ -1,10 +1,12 @@
-//! The group coordinator: classic, consumer and share groups and their offsets, stored in `__consumer_offsets`.
+//! The group coordinator: groups of all types and their offsets, stored in `__consumer_offsets`.
 //! `klamm_coordinator` makes the decisions; this module runs them on the shared coordinator runtime.
 
+mod internal_topics;
 mod shard;
 mod share_state_changes;
 mod transactional_offsets;
 
+pub use internal_topics::InternalTopics;
 pub use shard::GroupCoordinator;
 pub use transactional_offsets::EndOfTransaction;
 

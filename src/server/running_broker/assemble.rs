@@ -105,6 +105,7 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
     schemas.set_awaited(options.awaits_schemas);
     Arc::new(Broker {
         groups,
+        streams_topics: Arc::default(),
         verifier: TransactionVerifier::new(&transactions),
         transactions,
         share_states,

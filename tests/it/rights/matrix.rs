@@ -68,6 +68,9 @@ use klamm_protocol::messages::share_acknowledge_request::ShareAcknowledgeRequest
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescribeRequest;
+use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
+use klamm_protocol::messages::streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::messages::txn_offset_commit_request as txn;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
@@ -347,6 +350,9 @@ fn rows() -> Vec<Row> {
             subscribed_topic_names: Some(vec!["t".into()]), }
             => |it| it.error_code, [(Group, "s", Read), (Topic, "t", Describe)];
         ShareGroupDescribeRequest 1 "" { group_ids: vec!["s".into()], } => |it| it.groups[0].error_code, [(Group, "s", Describe)];
+        StreamsGroupHeartbeatRequest 1 "" { group_id: "a".into(), member_id: "m".into(), } => |it| it.error_code, [(Group, "a", Read)];
+        StreamsGroupDescribeRequest 1 "" { group_ids: vec!["a".into()], } => |it| it.groups[0].error_code, [(Group, "a", Describe)];
+        StreamsGroupTopologyDescriptionUpdateRequest 0 "" { group_id: "a".into(), } => |it| it.error_code, [(Group, "a", Read)];
         DescribeShareGroupOffsetsRequest 1 "" { groups: share_groups::offsets("s", Some("t")).groups, }
             => |it| it.groups[0].topics.first().map_or(it.groups[0].error_code, |topic| topic.partitions[0].error_code),
             [(Group, "s", Describe), (Topic, "t", Describe)];

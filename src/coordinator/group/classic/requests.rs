@@ -152,7 +152,8 @@ impl ClassicGroup {
             | Timer::Rejoin(_)
             | Timer::Resync(_)
             | Timer::RegexRefresh
-            | Timer::StateTask => {}
+            | Timer::StateTask
+            | Timer::InitialDelay => {}
         }
     }
 

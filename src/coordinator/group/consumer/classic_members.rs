@@ -165,7 +165,7 @@ impl ConsumerGroup {
         self.check_size(step, member_id)?;
         // The record stores the subscription twice: raw and parsed.
         let sent = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
-        check_record_size(step, sent.sum::<usize>() * 2)?;
+        check_record_size(step, "subscription", sent.sum::<usize>() * 2)?;
         let all_support = |name: &str| self.classic_protocols.of(name) == self.classic_members;
         let is_consumer = request.protocol_type == *consumer_protocol::PROTOCOL_TYPE;
         if !is_consumer || !request.protocols.iter().any(|protocol| all_support(&protocol.name)) {

@@ -12,13 +12,12 @@ use klamm_protocol::messages::join_group_response::JoinGroupResponse;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
 
-use super::leaving::cancel_timers;
 use super::member::{ClassicMetadata, Member};
 use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, consumer_protocol, metadata_hash, records};
 use crate::api::{ApiError, Response, Token};
 use crate::assignor::Partitions;
-use crate::group::heartbeats::sorted;
+use crate::group::heartbeats::{cancel_timers, sorted};
 use crate::group::{ClassicGroup, ClassicMember, Group};
 use crate::records::GroupRecord;
 use crate::state::State;

@@ -10,7 +10,7 @@ use klamm_protocol::messages::consumer_group_heartbeat_response::{
 };
 use klamm_protocol::{ErrorCode, Str};
 
-use super::member::{LEAVE_STATIC, Member, MemberState};
+use super::member::{Member, MemberState};
 use super::owned::AssignedPartitions;
 use super::reconcile::Reconciliation;
 use super::regex_refresh::PatternChange;
@@ -18,7 +18,10 @@ use super::{ConsumerGroup, records, regex};
 use crate::api::{ApiError, Client};
 use crate::assignor::Partitions;
 use crate::group::Group;
-use crate::group::heartbeats::{LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member};
+use crate::group::heartbeats::{
+    self, LEAVE, LEAVE_STATIC, LENGTH_BYTES_MAX, check_ids, check_instance_holder, check_record_size,
+    invalid_request, sorted, unknown_member, unknown_state, unreleased_instance,
+};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::Timer;
@@ -127,7 +130,7 @@ impl State {
                 let is_member = group.members.contains_key(&request.member_id);
                 check_size(step, group.members.len(), is_member)?;
             }
-            Some(Group::Classic(_) | Group::Share(_) | Group::Foreign(_)) => {
+            Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
                 return Err(not_a_consumer_group(&request.group_id));
             }
         }
@@ -169,12 +172,7 @@ impl State {
                 let lookup = group.static_member_for(&member_id, instance_id, joins)?;
                 let held = lookup.replaces.as_ref().and_then(|_| group.static_member(instance_id));
                 if let Some(held) = held.filter(|held| held.classic.is_none() && held.epoch != LEAVE_STATIC) {
-                    let message = format!(
-                        "Static member {member_id} with instance id {instance_id} cannot join the group because \
-                         the instance id is owned by {} member.",
-                        held.id
-                    );
-                    return Err(ApiError::new(ErrorCode::UnreleasedInstanceId, message));
+                    return Err(unreleased_instance(&member_id, instance_id, &held.id));
                 }
                 lookup
             }
@@ -336,16 +334,8 @@ pub(super) fn check_instance<'a>(
     member_id: &str,
     instance_id: &str,
 ) -> Result<&'a Member, ApiError> {
-    let Some(held) = held else {
-        let message = format!("no member has instance id {instance_id}");
-        return Err(ApiError::new(ErrorCode::UnknownMemberId, message));
-    };
-    if held.id != *member_id {
-        let holder = &held.id;
-        let message = format!("instance id {instance_id} now belongs to {holder}, not to {member_id}");
-        return Err(ApiError::new(ErrorCode::FencedInstanceId, message));
-    }
-    Ok(held)
+    check_instance_holder(held.map(|held| &held.id), member_id, instance_id)?;
+    held.ok_or(ErrorCode::UnknownMemberId.into())
 }
 
 pub(super) fn not_a_consumer_group(group_id: &str) -> ApiError {
@@ -356,38 +346,18 @@ pub(super) fn not_a_consumer_group(group_id: &str) -> ApiError {
 }
 
 fn check_size(step: &Step<'_>, size: usize, is_member: bool) -> Result<(), ApiError> {
-    let max = step.settings.consumer_max_size;
-    if size >= max && !is_member {
-        let message = format!("the group is full: group.consumer.max.size is {max}");
-        return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, message));
-    }
-    Ok(())
+    heartbeats::check_size(("group.consumer.max.size", step.settings.consumer_max_size), size, is_member)
 }
 
-/// An older epoch is accepted only if the member's last response was lost: it sends the previous epoch and owns only
-/// partitions that are still assigned to it.
 fn check_epoch(member: &Member, epoch: i32, owned: Option<&Partitions>) -> Result<(), ApiError> {
     let is_subset = |owned: &Partitions| {
         owned.flat().all(|(topic, partition)| member.assigned.contains(topic, partition))
     };
-    let known = member.epoch;
-    let how = if epoch != 0 && epoch > known {
-        "greater"
-    } else if epoch != 0 && epoch < known && !(epoch == member.previous_epoch && owned.is_some_and(is_subset))
-    {
-        "smaller"
-    } else if member.state == MemberState::Unknown && !owned.is_some_and(Partitions::is_empty) {
-        let message = "The consumer group member is in a unknown state. The member must abandon all its \
-                       partitions and rejoin.";
-        return Err(ApiError::new(ErrorCode::FencedMemberEpoch, message));
-    } else {
-        return Ok(());
-    };
-    let message = format!(
-        "The consumer group member has a {how} member epoch ({epoch}) than the one known by the group \
-         coordinator ({known}). The member must abandon all its partitions and rejoin."
-    );
-    Err(ApiError::new(ErrorCode::FencedMemberEpoch, message))
+    heartbeats::check_epoch(epoch, (member.epoch, member.previous_epoch), || owned.is_some_and(is_subset))?;
+    if member.state == MemberState::Unknown && !owned.is_some_and(Partitions::is_empty) {
+        return Err(unknown_state());
+    }
+    Ok(())
 }
 
 /// Applies a request's fields to a member; omitted fields are unchanged.
@@ -438,22 +408,10 @@ fn check_request(
     version: i16,
     request: &ConsumerGroupHeartbeatRequest,
 ) -> Result<(), ApiError> {
-    let invalid = |message: &str| Err(ApiError::new(ErrorCode::InvalidRequest, message));
-    let blank = |text: &str| text.trim().is_empty();
-    let blank_option = |text: &Option<Str>| text.as_ref().is_some_and(|text| blank(text));
+    let invalid = |message: &str| Err(invalid_request(message));
     let epoch = request.member_epoch;
-    if (version >= 1 || epoch > 0 || epoch == LEAVE) && blank(&request.member_id) {
-        return invalid("MemberId is empty");
-    }
-    if blank(&request.group_id) {
-        return invalid("GroupId is empty");
-    }
-    if blank_option(&request.instance_id) {
-        return invalid("InstanceId is empty");
-    }
-    if blank_option(&request.rack_id) {
-        return invalid("RackId is empty");
-    }
+    let member_id = (version >= 1 || epoch > 0 || epoch == LEAVE).then_some(&request.member_id);
+    check_ids(&request.group_id, member_id, request.instance_id.as_ref(), request.rack_id.as_ref(), epoch)?;
     if epoch == 0 {
         if request.rebalance_timeout_ms == -1 {
             return invalid("a member that joins must send RebalanceTimeoutMs");
@@ -464,14 +422,14 @@ fn check_request(
         if request.subscribed_topic_names.is_none() && request.subscribed_topic_regex.is_none() {
             return invalid("a member that joins must send SubscribedTopicNames or SubscribedTopicRegex");
         }
-    } else if epoch == LEAVE_STATIC && request.instance_id.is_none() {
-        return invalid("MemberEpoch -2 needs an InstanceId");
-    } else if epoch < LEAVE_STATIC {
-        return invalid("MemberEpoch must not be below -2");
     }
     let names = request.subscribed_topic_names.iter().flatten();
     let regex = request.subscribed_topic_regex.as_ref().map_or(0, |regex| regex.len());
-    check_record_size(step, regex + names.map(|name| name.len() + LENGTH_BYTES_MAX).sum::<usize>())?;
+    check_record_size(
+        step,
+        "subscription",
+        regex + names.map(|name| name.len() + LENGTH_BYTES_MAX).sum::<usize>(),
+    )?;
     let assignors = &step.settings.consumer_assignors;
     match &request.server_assignor {
         Some(assignor) if !assignors.iter().any(|known| *known == **assignor) => {

@@ -9,12 +9,13 @@ use klamm_protocol::messages::leave_group_request::MemberIdentity;
 use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 
 use super::heartbeat::{check_instance, not_a_consumer_group};
-use super::member::{LEAVE_STATIC, MemberState};
+use super::member::MemberState;
 use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, metadata_hash, records};
 use crate::api::ApiError;
 use crate::assignor::Partitions;
 use crate::group::Group;
+use crate::group::heartbeats::{LEAVE_STATIC, cancel_timers};
 use crate::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
@@ -153,7 +154,7 @@ impl State {
                 }
             }
             Timer::RegexRefresh => self.refresh_patterns(step, group_id),
-            Timer::Join | Timer::Sync | Timer::StateTask => {}
+            Timer::Join | Timer::Sync | Timer::StateTask | Timer::InitialDelay => {}
         }
     }
 
@@ -201,11 +202,5 @@ impl ConsumerGroup {
             }
         };
         Ok(lookup.id.clone())
-    }
-}
-
-pub(super) fn cancel_timers(step: &mut Step<'_>, group_id: &Str, member_id: &Str) {
-    for timer in [Timer::Session, Timer::Rebalance, Timer::Rejoin, Timer::Resync] {
-        step.timers.cancel(group_id, timer(member_id.clone()));
     }
 }

@@ -20,9 +20,6 @@ use super::owned::AssignedPartitions;
 use crate::group::ClassicProtocol;
 use crate::group::heartbeats::sorted;
 
-/// The member epoch of a static member that leaves temporarily.
-pub(crate) const LEAVE_STATIC: i32 = -2;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MemberState {
     /// Fully reconciled at its epoch.
@@ -66,7 +63,7 @@ pub(crate) struct ClassicMetadata {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Member {
     pub(crate) id: Str,
-    /// The assignment epoch that it has reached; [`LEAVE_STATIC`] while a static member is away.
+    /// The assignment epoch that it has reached; -2 while a static member is away.
     pub(crate) epoch: i32,
     /// A member whose last response was lost still sends this epoch.
     pub(crate) previous_epoch: i32,

@@ -7,9 +7,7 @@ use klamm_types::Uuid;
 
 use super::ConsumerGroup;
 use super::member::Member;
-
-/// The first version of OffsetCommit that members of the consumer protocol may use.
-const FIRST_VERSION_WITH_EPOCHS: i16 = 9;
+use crate::group::heartbeats::COMMITS_WITH_EPOCHS_FROM;
 
 impl ConsumerGroup {
     /// Accepts or rejects the whole commit. A commit with an older member epoch is accepted for partitions that the
@@ -25,7 +23,7 @@ impl ConsumerGroup {
             return Ok(());
         }
         let member = self.members.get(&request.member_id).ok_or(ErrorCode::UnknownMemberId)?;
-        if member.classic.is_none() && version < FIRST_VERSION_WITH_EPOCHS {
+        if member.classic.is_none() && version < COMMITS_WITH_EPOCHS_FROM {
             return Err(ErrorCode::UnsupportedVersion);
         }
         if epoch == member.epoch {

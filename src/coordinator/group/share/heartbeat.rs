@@ -52,7 +52,11 @@ impl State {
     ) -> Result<&mut ShareGroup, ApiError> {
         check_request(request)?;
         if let Some(names) = &request.subscribed_topic_names {
-            check_record_size(step, names.iter().map(|name| name.len() + LENGTH_BYTES_MAX).sum())?;
+            check_record_size(
+                step,
+                "subscription",
+                names.iter().map(|name| name.len() + LENGTH_BYTES_MAX).sum(),
+            )?;
             self.check_partition_metadata_size(step, &request.group_id, names.iter())?;
         }
         let group = match request.member_epoch {

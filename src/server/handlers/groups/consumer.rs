@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_coordinator::{Request, Response};
+use klamm_coordinator::{ApiError, Request, Response};
 use klamm_metadata::Authorization;
 use klamm_metadata::authorization::AuthorizationError;
 use klamm_net::Reply;
@@ -17,6 +17,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 
 use super::admin::each;
 use crate::coordinators::Outcome;
+use crate::core::Core;
 use crate::groups::GroupCoordinator;
 use crate::handlers::coordinated::{answer, answer_all, client_of, failure};
 use crate::request::call::{Call, text};
@@ -24,13 +25,33 @@ use crate::request::call::{Call, text};
 pub(super) const HIDDEN_TOPICS: &str =
     "The group reads topics that the client is not authorized to describe.";
 
+/// Fails unless both the broker's configuration and the cluster's feature enable a group protocol. Otherwise a group
+/// could form here that a Kafka broker would not serve.
+pub(super) fn check_protocol(core: &Core, protocol: &str, feature: &str) -> Result<(), ApiError> {
+    let why =
+        if !core.config().groups.rebalance_protocols.iter().any(|known| known.eq_ignore_ascii_case(protocol))
+        {
+            format!("group.coordinator.rebalance.protocols does not include {protocol}")
+        } else if core.image().feature(feature) == 0 {
+            format!("the {protocol} protocol is disabled; enable it with the feature {feature}=1")
+        } else {
+            return Ok(());
+        };
+    Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
+}
+
+fn check_served(core: &Core) -> Result<(), ApiError> {
+    check_protocol(core, "consumer", "group.version")
+}
+
 /// ConsumerGroupHeartbeat, versions 0 and 1.
 pub fn heartbeat(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupHeartbeatRequest = call.decode()?;
-    if !coordinator.core.config().groups.serves_consumer_protocol {
-        let error_code = ErrorCode::UnsupportedVersion.code();
+    if let Err(error) = check_served(&coordinator.core) {
+        let (error_code, error_message) = error.fields();
         return Ok(call.reply(&ConsumerGroupHeartbeatResponse {
             error_code,
+            error_message,
             ..ConsumerGroupHeartbeatResponse::default()
         }));
     }
@@ -81,6 +102,15 @@ pub(super) fn hides_any<'a>(authorization: &Authorization, names: impl Iterator<
 /// instead.
 pub fn describe(coordinator: &GroupCoordinator, call: Call) -> Result<Reply, DecodeError> {
     let request: ConsumerGroupDescribeRequest = call.decode()?;
+    if let Err(error) = check_served(&coordinator.core) {
+        let groups = request.group_ids.into_iter().map(|group_id| {
+            let (error_code, error_message) = error.clone().fields();
+            DescribedGroup { group_id, error_code, error_message, ..DescribedGroup::default() }
+        });
+        return Ok(
+            call.reply(&ConsumerGroupDescribeResponse { groups: groups.collect(), ..Default::default() })
+        );
+    }
     let shows_operations = request.include_authorized_operations;
     let asked = each(coordinator, &call, Operation::Describe, &request.group_ids, |group_id| {
         Request::ConsumerGroupDescribe(vec![group_id])

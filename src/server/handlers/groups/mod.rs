@@ -1,4 +1,4 @@
-//! The APIs of the group coordinator, for classic, consumer and share groups.
+//! The APIs of the group coordinator, for classic, consumer, share and streams groups.
 
 mod admin;
 mod consumer;
@@ -7,6 +7,7 @@ mod membership;
 mod offsets;
 pub mod share;
 pub mod share_offsets;
+pub mod streams;
 mod transactional_offsets;
 
 pub use admin::{delete_groups, describe_groups, list_groups};

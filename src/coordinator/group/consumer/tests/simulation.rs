@@ -396,7 +396,7 @@ impl Run {
         let epoch = match self.fixture.group()? {
             Group::Consumer(group) => group.group_epoch,
             Group::Classic(group) => group.generation,
-            Group::Share(_) | Group::Foreign(_) => return None,
+            Group::Share(_) | Group::Streams(_) => return None,
         };
         let named = self.classic.iter().any(|member| member.topics.iter().any(|name| name == topic));
         let topic_id = self.fixture.image.topic(topic).map(|topic| topic.id);
