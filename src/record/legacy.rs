@@ -1,5 +1,5 @@
-//! Reads message formats v0 and v1, from before Kafka 0.11, for the inspection of old log directories. They are never
-//! written.
+//! Reads message formats v0 and v1, from before Kafka 0.11, for the inspection and replication of old logs. They are
+//! never built.
 //!
 //! ```text
 //! | offset i64 | size i32 | CRC-32 u32 of what follows | magic i8 | attributes i8 | magic 1: timestamp i64
@@ -9,11 +9,14 @@
 //! has the offset of the last one. The inner offsets are relative in magic 1, and absolute in magic 0.
 
 use flate2::Crc;
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
+use super::batch::BatchRef;
 use super::compression::{Codec, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum};
 use super::error::BatchError;
-use super::header::{BatchFrame, CODEC_MASK, LOG_APPEND_TIME_BIT, NO_TIMESTAMP, TimestampType};
+use super::header::{
+    BatchFrame, BatchHeader, CODEC_MASK, LOG_APPEND_TIME_BIT, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, TimestampType,
+};
 
 const CRC_AT: usize = 12;
 const CRC_FROM: usize = 16;
@@ -134,6 +137,38 @@ impl<'a> LegacyMessage<'a> {
         }
         Ok(())
     }
+}
+
+/// Parses the batch or old message at the start of fetched `bytes`, and checks its CRC. An old message gets the header
+/// of a batch without leader epoch and producer. That header spans only its last offset, as in Kafka's follower, because
+/// the first offset of a compressed message is known only after decompression.
+pub fn first_replicated(bytes: &[u8]) -> Result<BatchRef<'_>, BatchError> {
+    let frame = BatchFrame::parse(bytes)?;
+    if frame.magic == MAGIC {
+        let batch = BatchRef::first(bytes)?;
+        return batch.check_crc().map(|()| batch);
+    }
+    let message = LegacyMessage::first(bytes).map_err(|error| match bytes.len() < frame.size() {
+        true => error,
+        // The message is all there, so fetching it again would not help.
+        false => BatchError::InvalidLength { length: frame.length },
+    })?;
+    message.check_crc()?;
+    let header = BatchHeader {
+        base_offset: message.offset,
+        length: frame.length,
+        leader_epoch: LeaderEpoch::UNKNOWN,
+        crc: message.crc,
+        attributes: i16::from(message.attributes) & (CODEC_MASK | LOG_APPEND_TIME_BIT),
+        last_offset_delta: 0,
+        base_timestamp_ms: message.timestamp_ms,
+        max_timestamp_ms: message.timestamp_ms,
+        producer_id: ProducerId(-1),
+        producer_epoch: ProducerEpoch(-1),
+        base_sequence: NO_SEQUENCE,
+        record_count: 1,
+    };
+    Ok(BatchRef { header, bytes: message.bytes })
 }
 
 /// Reads length-prefixed bytes. The outer `None` means truncated, and the inner one null.

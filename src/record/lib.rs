@@ -28,7 +28,7 @@
 //! bytes) and a value (length varint, -1 for null, bytes). Varints are zigzag-encoded.
 //!
 //! Formats v0 and v1 are recognized and rejected wherever a batch is expected. [`LegacyMessage`] reads them for the
-//! inspection of old log directories.
+//! inspection of old log directories, and [`first_replicated`] for a follower.
 //!
 //! Start with [`BatchHeader::parse`], [`batches`], [`BatchRef::records`], [`validate()`] and [`BatchBuilder`].
 
@@ -61,7 +61,7 @@ pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
     TimestampType, advance_sequence, assign_offsets,
 };
-pub use legacy::LegacyMessage;
+pub use legacy::{LegacyMessage, first_replicated};
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
 pub use rewrite::{Rewrite, assign_producer, empty_batch, recompress, rewrite, stamp};

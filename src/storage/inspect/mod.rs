@@ -17,6 +17,6 @@ pub use indexes::{
     TransactionIndexFile,
 };
 pub use runs::Runs;
-pub use scan::{BatchScan, RawBatch, ScanFault};
+pub use scan::{BatchScan, RawBatch, ScanFault, begins_in_old_format};
 pub use transactions::{TransactionOutcome, TransactionOutcomes};
 pub use walk::{LogWalk, Step, Unreadable, first_intact};

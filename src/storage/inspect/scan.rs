@@ -160,6 +160,13 @@ impl BatchScan {
     }
 }
 
+/// Whether the segment file starts with a message of format 0 or 1.
+pub fn begins_in_old_format(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
+    let mut frame = [0; FRAME_SIZE];
+    let read = disk.open(path, Access::Read)?.read_at(&mut frame, 0)?;
+    Ok(BatchFrame::parse(&frame[..read]).is_ok_and(|frame| frame.magic != MAGIC))
+}
+
 #[cfg(test)]
 mod tests {
     use klamm_record::{BatchBuilder, Compression};

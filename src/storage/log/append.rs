@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 use std::io::IoSlice;
 
-use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, batches};
+use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, first_replicated};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::Log;
@@ -228,14 +228,12 @@ impl Log {
         let mut incoming = Vec::new();
         let mut expected = self.log_end_offset;
         let mut position = 0;
-        for batch in batches(bytes) {
-            let wrong = |source| AppendError::Batch { position, source };
-            let batch = match batch {
+        while position < bytes.len() {
+            let batch = match first_replicated(&bytes[position..]) {
                 Ok(batch) => batch,
                 Err(BatchError::Truncated { .. }) => break,
-                Err(error) => return Err(wrong(error)),
+                Err(source) => return Err(AppendError::Batch { position, source }),
             };
-            batch.check_crc().map_err(wrong)?;
             if batch.header.leader_epoch > leader_epoch {
                 break;
             }

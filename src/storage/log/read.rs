@@ -122,7 +122,8 @@ impl Log {
             };
             return Ok(Some(ReadSlice {
                 region: segment.region(&self.location, first.position, (end - first.position) as usize)?,
-                first_batch_offset: Some(first.base_offset),
+                // An old compressed message has the offset of its last record.
+                first_batch_offset: Some(first.header.map_or(from, |header| header.base_offset)),
                 upper_bound: upper_bound.map_or(segment_end.min(upper), |bound| bound.min(upper)),
                 left_out: (allowed - end) as usize,
             }));
