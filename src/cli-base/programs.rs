@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use klamm_client::{Address, ClientOptions, Cluster, Connection};
+use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
@@ -89,11 +90,22 @@ pub async fn of_nodes(cluster: &Cluster, nodes: &BTreeMap<i32, Option<String>>) 
     found
 }
 
-/// The brokers and voters that are not known to run this klamm. Without a klamm broker, these are all the brokers.
-pub async fn nodes_of_other_programs(cluster: &Cluster) -> Vec<i32> {
+/// Refuses a topic key that only klamm has, if some brokers run klamm and others Apache Kafka. A Kafka controller would
+/// call it unknown, and an older klamm would store it. A cluster without klamm decides for itself.
+pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> anyhow::Result<()> {
+    let own = settings.iter().find(|(name, value)| is_klamm_only(Scope::Topic, name, value));
     let brokers: BTreeMap<i32, _> = cluster.latest().brokers.keys().map(|id| (id.0, None)).collect();
+    let Some((name, _)) = own.filter(|_| brokers.len() > 1) else { return Ok(()) };
     let found = of_nodes(cluster, &brokers).await;
-    other_nodes(cluster, &found).await.unwrap_or_else(|| brokers.into_keys().collect())
+    let kafkas = found.iter().filter(|(_, program)| **program == Program::Kafka);
+    let kafkas: Vec<String> = kafkas.map(|(id, _)| id.to_string()).collect();
+    anyhow::ensure!(
+        kafkas.is_empty() || kafkas.len() == found.len(),
+        "{name} would be lost: only klamm has this key, and Apache Kafka runs on node {}. Set it once every broker \
+        and voter runs klamm ('klamm cluster nodes')",
+        kafkas.join(", ")
+    );
+    Ok(())
 }
 
 /// Asks a klamm broker, which reads the answer from the nodes' registrations.

@@ -99,6 +99,9 @@ pub enum Warning {
     /// Keys of a file that no version of klamm or Kafka 4.4 knows.
     #[error("unknown configurations are ignored: {}", .0.iter().map(|name| shortened(name)).collect::<Vec<_>>().join(", "))]
     UnknownKeys(Vec<String>),
+    /// A key of Kafka 3 whose effect is lost without the keys that replaced it.
+    #[error("{name} is a key of Apache Kafka 3, and is ignored: give its value to {}", .successors.join(" and "))]
+    Renamed { name: String, successors: Vec<&'static str> },
     /// TLS or SASL keys, although no listener uses that protocol.
     #[error("no listener uses {part}, so these settings have no effect: {}", .names.join(", "))]
     NoListenerUses { part: &'static str, names: Vec<String> },

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use super::bootstrap::{self, CertificateFiles};
 use super::broker::{BrokerConfig, default_text};
+use super::differences::missing_successors;
 use super::error::{ConfigError, Warning};
 use super::ineffective;
 use super::key::{ConfigKey, Effect, Scope};
@@ -60,7 +61,7 @@ impl BrokerConfig {
         if has_users {
             bootstrap::add_users(&mut fixed, &layers.users, has_tls);
         }
-        let mut warnings = if unknown.is_empty() { vec![] } else { vec![Warning::UnknownKeys(unknown)] };
+        let mut warnings = of_unknown_keys(unknown, &fixed);
         check_supported(&mut fixed, &mut warnings, &mut rejected);
         let built = add_flags(
             &mut fixed,
@@ -126,7 +127,7 @@ impl BrokerConfig {
 struct Merged {
     fixed: BTreeMap<String, String>,
     /// Keys of the file that only get a warning.
-    unknown: Vec<String>,
+    unknown: Vec<(String, String)>,
     rejected: Vec<ConfigError>,
 }
 
@@ -140,7 +141,7 @@ fn merge(layers: &Layers) -> Merged {
         } else if is_nearly_known(name) {
             rejected.push(unknown_key(name));
         } else {
-            unknown.push(name.clone());
+            unknown.push((name.clone(), value.clone()));
         }
     }
     if !layers.listen.is_empty() {
@@ -167,6 +168,19 @@ fn merge(layers: &Layers) -> Merged {
         fixed.remove("broker.id");
     }
     Merged { fixed, unknown, rejected }
+}
+
+fn of_unknown_keys(unknown: Vec<(String, String)>, fixed: &BTreeMap<String, String>) -> Vec<Warning> {
+    let (mut warnings, mut names) = (Vec::new(), Vec::new());
+    for (name, value) in unknown {
+        let successors = missing_successors(Scope::Broker, (&name, &value), |key| fixed.contains_key(key));
+        match successors.is_empty() {
+            true => names.push(name),
+            false => warnings.push(Warning::Renamed { name, successors }),
+        }
+    }
+    warnings.extend((!names.is_empty()).then_some(Warning::UnknownKeys(names)));
+    warnings
 }
 
 fn all_of(mut rejected: Vec<ConfigError>) -> ConfigError {

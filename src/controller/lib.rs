@@ -32,6 +32,7 @@ mod metrics;
 mod mirror;
 mod mutations;
 mod operation;
+mod own_keys;
 mod partition_change;
 mod placement;
 mod preflight;
@@ -274,7 +275,7 @@ impl Controller {
 
     /// Creates topics; each succeeds or fails independently.
     pub async fn create_topics(&self, request: CreateTopicsRequest) -> CreateTopicsResponse {
-        self.submit(request, RequiredAcl::PerResource, topics::create).await
+        self.submit_topic_keys(request, topics::create).await
     }
 
     /// Deletes topics by name or id; each succeeds or fails independently.
@@ -289,7 +290,7 @@ impl Controller {
 
     /// Replaces all configs of each resource.
     pub async fn alter_configs(&self, request: AlterConfigsRequest) -> AlterConfigsResponse {
-        self.submit(request, RequiredAcl::PerResource, configs::alter).await
+        self.submit_topic_keys(request, configs::alter).await
     }
 
     /// Changes individual configs of each resource.
@@ -297,7 +298,7 @@ impl Controller {
         &self,
         request: IncrementalAlterConfigsRequest,
     ) -> IncrementalAlterConfigsResponse {
-        self.submit(request, RequiredAcl::PerResource, configs::alter_incrementally).await
+        self.submit_topic_keys(request, configs::alter_incrementally).await
     }
 
     pub async fn create_acls(&self, request: CreateAclsRequest) -> CreateAclsResponse {

@@ -288,7 +288,7 @@ fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<
     context.config.describe_topic(settings).into_iter().map(describe).collect()
 }
 
-fn rejected(name: &Str, rejection: &Rejection) -> CreatableTopicResult {
+pub(super) fn rejected(name: &Str, rejection: &Rejection) -> CreatableTopicResult {
     let (error_code, error_message) = rejection.fields();
     CreatableTopicResult {
         name: name.clone(),

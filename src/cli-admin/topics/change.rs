@@ -160,6 +160,9 @@ fn parse_assignment(text: &str) -> Result<Assignment, String> {
 
 pub fn create(args: &CreateArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.connection.for_writing(output, async |cluster, output| {
+        let settings: Vec<_> =
+            args.config.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        klamm_cli_base::programs::check_topic_keys(&cluster, &settings).await?;
         let response = cluster.change_topics(|_| create_request(args)).await?;
         let mut failed = false;
         for topic in &response.topics {

@@ -148,6 +148,9 @@ pub async fn alter(
     changes: &[Change],
     validate_only: bool,
 ) -> anyhow::Result<()> {
+    let settings: Vec<_> =
+        changes.iter().filter_map(|it| Some((it.key.as_str(), it.value.as_deref()?))).collect();
+    crate::programs::check_topic_keys(cluster, &settings).await?;
     let configs = changes.iter().map(|change| AlterableConfig {
         name: change.key.as_str().into(),
         config_operation: change.operation as i8,

@@ -39,6 +39,8 @@ pub(super) async fn prepare_topic(
     due: Due,
     output: &mut Output,
 ) -> anyhow::Result<()> {
+    // A Kafka broker would deliver the records early whenever it leads.
+    klamm_cli_base::programs::check_topic_keys(cluster, &[(DELAY_ENABLE, "true")]).await?;
     if !has_topic(cluster, topic).await? {
         if ResourceConfigs::of_brokers(cluster).await.is("auto.create.topics.enable", "false") {
             bail!(
