@@ -121,7 +121,7 @@ impl Command {
             Self::Reassign(args) => reassign::run(args, output),
             Self::Cluster(args) => cluster::run(args, output),
             Self::Top(args) => top::run(&args, output),
-            Self::Check(args) => check::run(&args, output),
+            Self::Check(args) => check::run(&args, serve::review, output),
             Self::Bench(args) => bench::run(args, output),
             Self::Man(args) => manual::print_page(&args, output),
             Self::Completions(args) => completion::run(&args, output),

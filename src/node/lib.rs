@@ -25,6 +25,7 @@ pub use bootstrap::secret::{PasswordSecrets, SecretError};
 pub use bootstrap::topics::{BootstrapTopic, BootstrapTopicError};
 pub use bootstrap::users::{BootstrapUser, BootstrapUserError, BootstrapUsers};
 pub use error::{StartError, StopError};
+pub use klamm_controller::supported_features;
 pub use klamm_server::{AuditFile, AuditLog, AuditTarget, NamedSchema, SchemaValidator};
 pub use running::{Ready, RunningNode};
-pub use start::NodeOptions;
+pub use start::{NodeOptions, StartReview};

@@ -1,27 +1,40 @@
-//! `klamm check`: tests whether a client on this machine can use a cluster, and reports the step that fails.
+//! `klamm check`: tests whether a client on this machine can use a cluster, and reports the step that fails; or
+//! whether a node can be replaced.
 
 mod connect;
+mod replace;
 mod report;
 mod resources;
 
-use klamm_cli_base::args::{Connection, Target};
+use std::path::{Path, PathBuf};
+
+use klamm_cli_base::args::{Connection, Target, parse_property};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_client::Bootstrap;
 
+pub use self::replace::NodeReview;
+use self::replace::{Replacement, Successor};
+pub use self::report::Finding;
 use self::report::Report;
 
-/// Check whether clients can connect from this machine, and show which step fails.
+/// Check whether clients can connect from this machine, or whether a node can be replaced.
 ///
 /// The steps are those of a client: name resolution, TCP connection, TLS handshake and SASL authentication, then a
 /// connection to each broker's advertised address. Exit 4 if a step fails; its line gives the reason, and the next line
 /// a remedy.
+///
+/// With --replace, it lists every obstacle to stopping a node now and starting klamm on its directories: in its
+/// settings, key stores and logs, and in the running cluster. Run it on the node's machine, as the broker's user and with
+/// its KAFKA_OPTS. It changes nothing. Exit 4 if there is an obstacle; a line that starts with 'warn' is none.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm check -b kafka1:9092
   klamm check -b kafka1:9093 -F client.properties
-  klamm check --topic orders --group billing --json")]
+  klamm check --topic orders --group billing --json
+  klamm check --replace /etc/kafka/server.properties -b kafka1:9092
+  klamm check --replace /etc/kafka/server.properties --with kafka -b kafka1:9092")]
 pub struct Args {
     /// Also check a topic: its leaders, and your permission to read or write it; may be repeated
     #[arg(long, value_name = "TOPIC")]
@@ -31,7 +44,23 @@ pub struct Args {
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
 
-    /// Print one JSON object per line: step, ok, found, remedy
+    /// Check whether the node with this server.properties can be replaced now
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["topic", "group"])]
+    replace: Option<PathBuf>,
+
+    /// The program that replaces the node
+    #[arg(long, value_name = "PROGRAM", default_value = "klamm", requires = "replace")]
+    with: Successor,
+
+    /// Override a key of the file, as 'klamm serve --set' does
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_property, requires = "replace")]
+    settings: Vec<(String, String)>,
+
+    /// Only warn of partitions and a quorum that would be unavailable during the stop
+    #[arg(long, requires = "replace")]
+    allow_downtime: bool,
+
+    /// Print one JSON object per line: step, ok, found, remedy, and warning if it is one
     #[arg(long)]
     json: bool,
 
@@ -39,11 +68,25 @@ pub struct Args {
     connection: Connection,
 }
 
-pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+/// `review` examines a node's file, with overrides, as `klamm serve` does.
+pub fn run(
+    args: &Args,
+    review: impl FnOnce(&Path, &[(String, String)]) -> anyhow::Result<NodeReview>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let Target::Cluster(list) = args.connection.target()? else {
         return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
     };
     let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    if let Some(file) = &args.replace {
+        let replacement = Replacement {
+            connection: &args.connection,
+            successor: args.with,
+            allows_downtime: args.allow_downtime,
+            is_json: args.json,
+        };
+        return replacement.check(&review(file, &args.settings)?, output);
+    }
     let Bootstrap::Addresses(addresses) = bootstrap else { return Ok(Exit::Done) };
     let options = args.connection.client_config(output)?.client;
     let mut report = Report::new(output, args.json);

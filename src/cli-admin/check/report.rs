@@ -8,10 +8,12 @@ use serde_json::json;
 const STEP_COLUMNS: usize = 12;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Finding {
+pub struct Finding {
     /// `name`, `port`, `tls` …, or a resource: `broker 2`, `topic orders`.
     pub step: String,
     pub is_ok: bool,
+    /// Worth knowing, but no failure.
+    pub is_warning: bool,
     /// The result, or the reason for the failure.
     pub found: String,
     pub remedy: Option<String>,
@@ -19,11 +21,29 @@ pub(super) struct Finding {
 
 impl Finding {
     pub(super) fn ok(step: impl Into<String>, found: impl Into<String>) -> Self {
-        Self { step: step.into(), is_ok: true, found: found.into(), remedy: None }
+        Self { step: step.into(), is_ok: true, is_warning: false, found: found.into(), remedy: None }
     }
 
-    pub(super) fn failed(step: impl Into<String>, why: impl Into<String>, remedy: Option<String>) -> Self {
-        Self { step: step.into(), is_ok: false, found: why.into(), remedy }
+    pub fn failed(step: impl Into<String>, why: impl Into<String>, remedy: Option<String>) -> Self {
+        Self { step: step.into(), is_ok: false, is_warning: false, found: why.into(), remedy }
+    }
+
+    pub fn warning(step: impl Into<String>, found: impl Into<String>, remedy: Option<String>) -> Self {
+        Self { is_warning: true, remedy, ..Self::ok(step, found) }
+    }
+
+    /// A key of Kafka 3 that lacks its successors.
+    #[must_use]
+    pub fn renamed(step: &str, name: &str, successors: &[&str]) -> Self {
+        let remedy = format!("give its value to {}, or remove it", successors.join(" and "));
+        Self::failed(step, format!("klamm ignores the old key {name}"), Some(remedy))
+    }
+
+    /// A setting that names Java classes, which klamm accepts and does not load.
+    #[must_use]
+    pub fn plugin(step: &str, name: &str, value: &str) -> Self {
+        let remedy = "remove the class once nothing depends on it".to_owned();
+        Self::failed(step, format!("klamm runs no Java classes, and ignores {name}={value}"), Some(remedy))
     }
 }
 
@@ -41,11 +61,19 @@ impl<'o> Report<'o> {
     /// Flushes immediately, because the next step may be slow.
     pub(super) fn add(&mut self, finding: &Finding) -> anyhow::Result<()> {
         self.has_failed |= !finding.is_ok;
-        let Finding { step, is_ok, found, remedy } = finding;
+        let Finding { step, is_ok, is_warning, found, remedy } = finding;
         if self.is_json {
-            self.output.json(&json!({ "step": step, "ok": is_ok, "found": found, "remedy": remedy }))?;
+            let mut object = json!({ "step": step, "ok": is_ok, "found": found, "remedy": remedy });
+            if *is_warning {
+                object["warning"] = json!(true);
+            }
+            self.output.json(&object)?;
         } else {
-            let outcome = if *is_ok { "ok    " } else { "failed" };
+            let outcome = match (is_ok, is_warning) {
+                (false, _) => "failed",
+                (true, true) => "warn  ",
+                (true, false) => "ok    ",
+            };
             self.output.line(format_args!("{outcome}  {step:STEP_COLUMNS$}  {found}"))?;
             if let Some(remedy) = remedy {
                 self.output.line(format_args!("        {:STEP_COLUMNS$}  {remedy}", ""))?;

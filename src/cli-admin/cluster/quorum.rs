@@ -140,7 +140,7 @@ pub(crate) struct Member {
 pub(crate) struct Quorum {
     leader_epoch: i32,
     high_watermark: i64,
-    pub(super) nodes: Vec<Member>,
+    pub(crate) nodes: Vec<Member>,
 }
 
 impl Quorum {

@@ -62,6 +62,8 @@ pub(crate) struct Survey {
     pub brokers: BTreeSet<i32>,
     /// `None` if the quorum could not be described.
     pub quorum: Option<Quorum>,
+    /// The brokers that answered, with their coordinators loaded.
+    answering: BTreeSet<i32>,
     /// The voters that are not following the leader.
     lagging_voters: BTreeSet<i32>,
     /// What passes once every node runs and has caught up.
@@ -77,6 +79,7 @@ impl Survey {
             metadata,
             brokers: registered.keys().copied().collect(),
             quorum: None,
+            answering: BTreeSet::new(),
             lagging_voters: BTreeSet::new(),
             obstacles: Vec::new(),
         };
@@ -94,6 +97,10 @@ impl Survey {
             Err(error) => survey.note("reassignment", error, "check that the controllers are running")?,
         }
         Ok(survey)
+    }
+
+    pub(crate) fn is_answering(&self, broker: BrokerId) -> bool {
+        self.answering.contains(&broker.0)
     }
 
     /// Records a retriable error as an obstacle, and returns any other.
@@ -140,6 +147,7 @@ impl Survey {
         for (id, view) in asked.join_all().await.into_iter().collect::<BTreeMap<_, _>>() {
             match view {
                 Ok(mut view) => {
+                    self.answering.insert(id);
                     unsettled.leaderless.append(&mut view.leaderless);
                     unsettled.under_replicated.append(&mut view.under_replicated);
                 }
@@ -204,12 +212,8 @@ impl Survey {
     /// Fails if a broker has a topic that the metadata hides from this user, because its replicas went unexamined.
     pub(crate) async fn check_complete(&self, cluster: &Cluster) -> Result<(), ClientError> {
         let mut unlisted = BTreeSet::new();
-        for &broker in self.metadata.brokers.keys() {
-            let directories = match queries::log_dirs(cluster, broker, None).await {
-                // The broker is among the obstacles.
-                Err(error) if may_pass(&error) && !self.obstacles.is_empty() => continue,
-                directories => directories?,
-            };
+        for &broker in &self.answering {
+            let directories = queries::log_dirs(cluster, BrokerId(broker), None).await?;
             let replicas = directories.iter().flat_map(|directory| &directory.replicas);
             let topics = replicas.map(|replica| replica.partition.topic.as_str());
             unlisted.extend(topics.filter(|it| !self.metadata.topics.contains_key(*it)).map(str::to_owned));
@@ -298,13 +302,15 @@ async fn lagging_voters(cluster: &Cluster) -> Result<(Quorum, BTreeSet<i32>), Cl
 /// By topic and key.
 pub(crate) type TopicConfigs = BTreeMap<String, BTreeMap<String, String>>;
 
-/// `min.insync.replicas` and the keys that are set on each topic, as `broker` or any broker sees them.
+/// The keys that are set on each topic, and its `cleanup.policy` and `min.insync.replicas`,
+/// as `broker` or any broker sees them.
 pub(crate) async fn topic_configs(
     cluster: &Cluster,
     broker: Option<BrokerId>,
     metadata: &ClusterMetadata,
 ) -> Result<TopicConfigs, ClientError> {
     const SET_ON_TOPIC: i8 = 1;
+    const ALWAYS: [&str; 2] = ["cleanup.policy", "min.insync.replicas"];
     let names: Vec<&String> = metadata.topics.keys().collect();
     let mut found = TopicConfigs::new();
     for names in names.chunks(TOPICS_PER_REQUEST) {
@@ -323,7 +329,7 @@ pub(crate) async fn topic_configs(
             let values = result.configs.iter().filter_map(|config| {
                 let is_set = config.config_source == SET_ON_TOPIC;
                 let value =
-                    config.value.as_ref().filter(|_| is_set || config.name == "min.insync.replicas")?;
+                    config.value.as_ref().filter(|_| is_set || ALWAYS.contains(&config.name.as_str()))?;
                 Some((config.name.to_string(), value.to_string()))
             });
             found.insert(result.resource_name.to_string(), values.collect());

@@ -10,6 +10,7 @@ mod metadata_dir;
 mod metrics;
 mod references;
 mod registry;
+mod review;
 mod systemd;
 mod topics;
 mod unprotected;
@@ -39,6 +40,7 @@ use klamm_node::{
 };
 use klamm_storage::disk::{replace_with_mode, return_large_allocations};
 use klamm_types::{TopicName, parse_duration};
+pub(crate) use review::review;
 use topics::TopicArgs;
 
 use crate::embedded::check_dir_argument;
@@ -170,12 +172,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_for_image {
         environment::add_to(&mut layers, &mut topics)?;
     }
-    references::resolve(&mut layers)?;
+    references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
     metadata_dir::reconcile(&mut layers);
     let tls = tls.map(|folder| bootstrap_certificates(folder.as_deref(), &layers)).transpose()?;
     layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
-    references::add_jaas_file(&mut layers);
+    references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
     let (config, warnings) = BrokerConfig::load(layers).map_err(|error| usage(error.to_string()))?;
     for warning in warnings {

@@ -9,18 +9,13 @@ use klamm_cli_base::providers;
 use klamm_config::{BrokerConfig, Layers, broker_key};
 use klamm_security::Mechanism;
 use klamm_security::jaas::{Entry, Module};
-use tracing::warn;
 
 const SECTION: &str = "KafkaServer";
 
-pub(super) fn resolve(layers: &mut Layers) -> anyhow::Result<()> {
+/// Returns warnings.
+pub(super) fn resolve(layers: &mut Layers) -> anyhow::Result<Vec<String>> {
     let lists = [&mut layers.file, &mut layers.flags];
-    for warning in
-        providers::resolve_strictly(lists, &JavaOptions::from_environment(), grants_access).map_err(usage)?
-    {
-        warn!("{warning}");
-    }
-    Ok(())
+    providers::resolve_strictly(lists, &JavaOptions::from_environment(), grants_access).map_err(usage)
 }
 
 /// Whether someone who guesses the value gets in. The `ssl.*` passwords only open local files, and a wrong one opens none.
@@ -31,36 +26,39 @@ fn grants_access(name: &str) -> bool {
 /// Gives each SASL mechanism without `sasl.jaas.config` its login modules from the JAAS file. A broker that has only flags
 /// does not read it: the variable may be meant for Kafka's tools in the same shell.
 ///
-/// An unusable file gets a warning. If a listener needs it, its missing passwords then stop the start.
-pub(super) fn add_jaas_file(layers: &mut Layers) {
+/// Returns warnings, as for an unusable file. If a listener needs it, its missing passwords then stop the start.
+pub(super) fn add_jaas_file(layers: &mut Layers) -> Vec<String> {
+    let mut warnings = Vec::new();
     let java = JavaOptions::from_environment();
     if java.jaas_path().is_none() {
-        return;
+        return warnings;
     }
     // The caller reports an invalid configuration.
-    let Ok((config, _)) = BrokerConfig::load(layers.clone()) else { return };
+    let Ok((config, _)) = BrokerConfig::load(layers.clone()) else { return warnings };
     let served = config.sasl.iter().flat_map(|(name, sasl)| sasl.mechanisms.iter().map(move |it| (name, it)));
     let lacking = served.chain(&config.sasl_client).filter(|(_, mechanism)| mechanism.jaas.is_none());
     let lacking: BTreeSet<_> = lacking.map(|(name, it)| (name.to_ascii_lowercase(), &it.name)).collect();
     if layers.file.is_empty() {
         // SCRAM needs no entry.
         if lacking.iter().any(|(_, name)| !matches!(Mechanism::from_name(name), Some(Mechanism::Scram(_)))) {
-            warn!(
-                "the JAAS file in KAFKA_OPTS is not read: that takes settings from --config FILE or --environment"
+            warnings.push(
+                "the JAAS file in KAFKA_OPTS is not read: that takes settings from --config FILE or --environment".to_owned()
             );
         }
-        return;
+        return warnings;
     }
     if config.sasl.is_empty() && config.sasl_client.is_empty() {
-        warn!("no listener uses SASL, so the JAAS file in KAFKA_OPTS has no effect");
+        warnings.push("no listener uses SASL, so the JAAS file in KAFKA_OPTS has no effect".to_owned());
     }
     if lacking.is_empty() {
-        return;
+        return warnings;
     }
-    let Ok(sections) = java.jaas_sections().inspect_err(|why| warn!("{why}")) else { return };
+    let Ok(sections) = java.jaas_sections().map_err(|why| warnings.push(why)) else { return warnings };
     for (listener, mechanism) in lacking {
         let Some(entries) = sections.get(&format!("{listener}.{SECTION}")).or(sections.get(SECTION)) else {
-            warn!("the JAAS file in KAFKA_OPTS has no section {SECTION} or {listener}.{SECTION}");
+            warnings.push(format!(
+                "the JAAS file in KAFKA_OPTS has no section {SECTION} or {listener}.{SECTION}"
+            ));
             continue;
         };
         let module = match Mechanism::from_name(mechanism) {
@@ -71,7 +69,7 @@ pub(super) fn add_jaas_file(layers: &mut Layers) {
         };
         for entry in entries {
             if let Module::Other(class) = &entry.module {
-                warn!(listener, "{class} in the JAAS file has no effect: klamm cannot run Java classes");
+                warnings.push(format!("listener {listener}: {class} in the JAAS file has no effect: klamm cannot run Java classes"));
             }
         }
         let text: String =
@@ -81,4 +79,5 @@ pub(super) fn add_jaas_file(layers: &mut Layers) {
             layers.file.push((key, text));
         }
     }
+    warnings
 }

@@ -42,11 +42,8 @@ pub(super) fn lock(
     config: &BrokerConfig,
     may_lack_disks: bool,
 ) -> Result<(LogDirectories, Validated), StartError> {
-    let mut paths = config.log_dirs.clone();
-    let is_metadata_separate = !paths.contains(&config.metadata_log_dir);
-    if is_metadata_separate {
-        paths.insert(0, config.metadata_log_dir.clone());
-    }
+    let paths = all_paths(config);
+    let is_metadata_separate = paths.len() > config.log_dirs.len();
     let examine = || examine(disk, config, &paths, may_lack_disks);
     let unused = validate_before_creating(&**disk, &paths, examine)?;
     let used: Vec<PathBuf> = paths.iter().filter(|path| !unused.contains(path)).cloned().collect();
@@ -71,6 +68,12 @@ pub(super) fn lock(
         );
     }
     Ok((directories, validated))
+}
+
+/// The log directories, after the metadata directory if that is not one of them.
+pub(super) fn all_paths(config: &BrokerConfig) -> Vec<PathBuf> {
+    let separate = Some(&config.metadata_log_dir).filter(|path| !config.log_dirs.contains(path));
+    separate.into_iter().chain(&config.log_dirs).cloned().collect()
 }
 
 /// Locking creates the directory and its lock file, so if one is missing, validation also runs before locking. Returns
@@ -102,7 +105,7 @@ fn validate_before_creating(
     }
 }
 
-fn examine(
+pub(super) fn examine(
     disk: &Arc<dyn Disk>,
     config: &BrokerConfig,
     paths: &[PathBuf],

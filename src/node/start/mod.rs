@@ -9,6 +9,7 @@ mod directories;
 mod listeners;
 mod metadata;
 mod quorum;
+mod review;
 mod scan;
 
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use klamm_server::{
 use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
 pub(crate) use listeners::{endpoint_address, host_name};
+pub use review::StartReview;
 use tokio::task::spawn_blocking;
 
 use self::cluster_id::ClusterIdDiscovery;

@@ -1,0 +1,83 @@
+//! What a klamm node or its cluster has that Apache Kafka refuses or would silently drop.
+
+use std::collections::BTreeMap;
+
+use klamm_client::mirror::Mirrors;
+use klamm_client::{Channel, ClientError};
+use klamm_config::{Scope, is_klamm_only};
+use klamm_protocol::ApiKey;
+
+use super::for_klamm::METADATA_VERSION;
+use super::{NodeReview, Subject};
+use crate::check::report::Finding;
+
+/// The keys that Kafka requires and klamm does not; one of each row must be set.
+const REQUIRED: &[&[&str]] = &[
+    &["process.roles"],
+    &["node.id", "broker.id"],
+    &["controller.listener.names"],
+    &["controller.quorum.voters", "controller.quorum.bootstrap.servers"],
+];
+
+/// Kafka's releases, each with its highest `metadata.version`.
+const RELEASES: &[(i16, &str)] =
+    &[(21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")];
+
+pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for keys in REQUIRED.iter().filter(|keys| keys.iter().all(|key| review.setting(key).is_none())) {
+        let found = format!("Apache Kafka requires {}", keys.join(" or "));
+        findings.push(Finding::failed("settings", found, Some("add it to the file".to_owned())));
+    }
+    for (name, value) in &review.settings {
+        if is_klamm_only(Scope::Broker, name, value) {
+            findings.push(Finding::warning("settings", format!("Apache Kafka ignores {name}"), None));
+        }
+    }
+    let listeners = review.config.iter().flat_map(|config| &config.listeners);
+    for listener in listeners.filter(|it| matches!(it.address, klamm_config::ListenAddress::Unix(_))) {
+        let found =
+            format!("listener {} is a Unix socket, which Apache Kafka does not support", listener.name);
+        findings.push(Finding::failed("settings", found, Some("give it a host and a port".to_owned())));
+    }
+    findings
+}
+
+pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, ClientError> {
+    let level = subject.levels.get(METADATA_VERSION).copied().unwrap_or_default();
+    let release = RELEASES.iter().find(|(highest, _)| level <= *highest);
+    let found = |(_, release): &(i16, &str)| {
+        format!("{METADATA_VERSION} {level} needs Apache Kafka {release} or later")
+    };
+    let mut findings: Vec<Finding> =
+        release.map(|it| Finding::ok("features", found(it))).into_iter().collect();
+
+    let mut by_key: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (topic, settings) in &subject.topics {
+        for (name, _) in settings.iter().filter(|(name, value)| is_klamm_only(Scope::Topic, name, value)) {
+            by_key.entry(name).or_default().push(topic);
+        }
+    }
+    for (name, topics) in by_key {
+        let found = format!("Apache Kafka ignores and then drops {name}: {}", topics.join(", "));
+        let remedy = format!("once nothing depends on it, run 'klamm configs unset topic:NAME {name}'");
+        findings.push(Finding::failed("topics", found, Some(remedy)));
+    }
+
+    // A read-only copy exists only while every node runs klamm, so any broker can say.
+    let connection = match subject.broker {
+        Some(broker) => subject.cluster.connection(broker, Channel::Requests).await?,
+        None => subject.cluster.any_connection().await?,
+    };
+    let mirrors = Mirrors::new(subject.cluster.clone());
+    if connection.versions().range(ApiKey::DescribeMirrorTopics).is_some()
+        && mirrors.obstacle().await?.is_none()
+    {
+        for topic in mirrors.describe(None).await?.into_iter().filter(|topic| topic.state.is_read_only()) {
+            let found = format!("topic {} {}", topic.name, topic.state.remedy());
+            let remedy = "promote or delete it: Apache Kafka cannot join a cluster that has such a topic";
+            findings.push(Finding::failed("mirrors", found, Some(remedy.to_owned())));
+        }
+    }
+    Ok(findings)
+}

@@ -1,0 +1,205 @@
+//! What a cluster uses that klamm refuses or would silently drop.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_cli_base::queries;
+use klamm_client::{BrokerError, ClientError};
+use klamm_config::{Scope, broker_key, is_ignored_plugin, missing_successors, table};
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+
+use super::{NodeReview, Subject};
+use crate::check::report::Finding;
+use crate::cluster::survey::some_of;
+
+pub(super) const METADATA_VERSION: &str = "metadata.version";
+const BROKER_RESOURCE: i8 = 4;
+/// The sources of a value in DescribeConfigs.
+const DYNAMIC: [i8; 2] = [2, 3];
+const DEFAULT: i8 = 5;
+/// The keys whose default differs in a way that can make klamm refuse a client.
+const STRICTER_DEFAULTS: &[&str] = &["log.message.timestamp.after.max.ms", "max.connections"];
+
+pub(super) fn zookeeper(step: &str, found: &str) -> Finding {
+    let remedy = "complete the migration to KRaft with Apache Kafka 3.9 first: klamm has no ZooKeeper mode";
+    Finding::failed(step, found, Some(remedy.to_owned()))
+}
+
+pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let migrates = review.setting("zookeeper.metadata.migration.enable");
+    if migrates.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        findings.push(zookeeper(
+            "settings",
+            "zookeeper.metadata.migration.enable=true: the migration is not complete",
+        ));
+    } else if review.setting("zookeeper.connect").is_some() && review.setting("process.roles").is_none() {
+        findings
+            .push(zookeeper("settings", "zookeeper.connect without process.roles: this is ZooKeeper mode"));
+    }
+    findings.extend(review.findings.iter().cloned());
+    if findings.iter().all(|finding| finding.is_ok) {
+        findings.insert(0, Finding::ok("start", "klamm accepts the settings, key stores and directories"));
+    }
+    findings
+}
+
+pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, ClientError> {
+    let mut findings = features(subject);
+    findings.extend(topics(subject));
+    findings.extend(old_formats(subject));
+    let settings = broker_settings(subject).await?;
+    let dynamic = settings.values().filter(|setting| DYNAMIC.contains(&setting.config_source));
+    let is_set = |name: &str| settings.get(name).is_some_and(|setting| setting.config_source != DEFAULT);
+    findings.extend(dynamic.filter_map(|setting| dynamic_setting(setting, subject.review, is_set)));
+    for name in STRICTER_DEFAULTS {
+        let running = settings.get(*name).filter(|setting| setting.config_source == DEFAULT);
+        let own = subject.review.config.as_ref().and_then(|config| config.text(name));
+        if let (Some(running), Some(own)) = (running.and_then(|setting| setting.value.as_deref()), own)
+            && running != own
+            && subject.review.setting(name).is_none()
+        {
+            let found = format!("the default of {name} changes from {running} to {own}");
+            findings.push(Finding::warning(
+                "settings",
+                found,
+                Some(format!("to keep it, set {name}={running}")),
+            ));
+        }
+    }
+    Ok(findings)
+}
+
+fn features(subject: &Subject<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, &level) in &subject.levels {
+        let supported = subject.review.features.iter().find(|(feature, ..)| feature == name);
+        let (min, max) = supported.map_or((0, 0), |&(_, min, max)| (min, max));
+        if !(min..=max).contains(&level) {
+            let found = format!("the cluster is at {name} {level}; klamm supports {min} to {max}");
+            let remedy = match level < min {
+                true => format!("raise it with 'klamm cluster set-feature {name}={min} --execute'"),
+                false => {
+                    format!("use a newer klamm, or try 'klamm cluster set-feature {name}={max} --downgrade'")
+                }
+            };
+            findings.push(Finding::failed("features", found, Some(remedy)));
+        }
+    }
+    if findings.is_empty() {
+        let level = subject.levels.get(METADATA_VERSION).copied().unwrap_or_default();
+        findings.push(Finding::ok(
+            "features",
+            format!("klamm supports all levels; {METADATA_VERSION} is {level}"),
+        ));
+    }
+    findings
+}
+
+fn topics(subject: &Subject<'_>) -> Vec<Finding> {
+    let mut by_problem: BTreeMap<(String, String), Vec<&str>> = BTreeMap::new();
+    for (topic, settings) in &subject.topics {
+        for (name, value) in settings {
+            let successors =
+                missing_successors(Scope::Topic, (name, value), |key| settings.contains_key(key));
+            let problem = match table::find(Scope::Topic, name).map(|key| key.check_supported(value)) {
+                Some(Err(_)) if name == "remote.storage.enable" => (
+                    format!("klamm has no tiered storage ({name}={value})"),
+                    format!(
+                        "copy their records into other topics, then delete them or set {name}=false and \
+                        remote.log.delete.on.disable=true"
+                    ),
+                ),
+                Some(Err(error)) => (error.to_string(), "change it with 'klamm configs set'".to_owned()),
+                None if !successors.is_empty() => {
+                    let finding = Finding::renamed("", name, &successors);
+                    (finding.found, finding.remedy.unwrap_or_default())
+                }
+                _ => continue,
+            };
+            by_problem.entry(problem).or_default().push(topic);
+        }
+    }
+    let finding = |((found, remedy), topics): ((String, String), Vec<&str>)| {
+        Finding::failed("topics", format!("{found}: {}", topics.join(", ")), Some(remedy))
+    };
+    by_problem.into_iter().map(finding).collect()
+}
+
+/// klamm replicates and serves such messages. Its cleaner keeps them, even after it has removed a newer tombstone.
+fn old_formats(subject: &Subject<'_>) -> Vec<Finding> {
+    let is_compacted = |topic: &str| {
+        let policy = subject.topics.get(topic).and_then(|settings| settings.get("cleanup.policy"));
+        policy.is_some_and(|policy| policy.contains("compact"))
+    };
+    let (compacted, others): (BTreeSet<_>, BTreeSet<_>) =
+        subject.review.old_formats.iter().partition(|partition| is_compacted(partition.topic.as_str()));
+    let mut findings = Vec::new();
+    if !compacted.is_empty() {
+        let found = format!("klamm cannot compact old message formats (0 and 1): {}", some_of(compacted));
+        let remedy = "let Apache Kafka 4 compact them, which converts the messages, or copy the records into new topics";
+        findings.push(Finding::failed("formats", found, Some(remedy.to_owned())));
+    }
+    if !others.is_empty() {
+        let found = format!(
+            "old message formats (0 and 1), which klamm replicates and serves, but not to share groups: {}",
+            some_of(others)
+        );
+        findings.push(Finding::warning("formats", found, Some("let retention delete them".to_owned())));
+    }
+    findings
+}
+
+/// The cluster's defaults and, over them, the settings of the node if it is a running broker.
+async fn broker_settings(
+    subject: &Subject<'_>,
+) -> Result<BTreeMap<String, DescribeConfigsResourceResult>, ClientError> {
+    let names = [String::new()].into_iter().chain(subject.broker.map(|id| id.to_string()));
+    let resources = names.map(|name| DescribeConfigsResource {
+        resource_type: BROKER_RESOURCE,
+        resource_name: name.as_str().into(),
+        configuration_keys: None,
+        ..Default::default()
+    });
+    let mut results = queries::configs(subject.cluster, subject.broker, resources.collect(), false).await?;
+    results.sort_by_key(|result| result.resource_name.len());
+    let mut settings = BTreeMap::new();
+    for result in results {
+        let about = || "the brokers' configuration".to_owned();
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+        settings.extend(result.configs.into_iter().map(|setting| (setting.name.to_string(), setting)));
+    }
+    Ok(settings)
+}
+
+fn dynamic_setting(
+    setting: &DescribeConfigsResourceResult,
+    review: &NodeReview,
+    is_set: impl Fn(&str) -> bool,
+) -> Option<Finding> {
+    const STEP: &str = "dynamic";
+    let (name, value) = (setting.name.as_str(), setting.value.as_deref());
+    let unset = format!("remove it with 'klamm configs unset broker {name}', or broker:ID for one broker");
+    let Some(key) = broker_key(name) else {
+        let successors = missing_successors(Scope::Broker, (name, value.unwrap_or("hidden")), is_set);
+        return Some(match successors.is_empty() {
+            true => Finding::warning(STEP, format!("klamm does not know {name}, and ignores it"), None),
+            false => Finding::renamed(STEP, name, &successors),
+        });
+    };
+    if let Some(Err(error)) = value.map(|value| key.check_supported(value)) {
+        return Some(Finding::failed(STEP, error.to_string(), Some(unset)));
+    }
+    if let Some(value) = value.filter(|value| is_ignored_plugin(name, value)) {
+        return Some(Finding::plugin(STEP, name, value));
+    }
+    if name != key.name && !key.is_per_listener() {
+        let found = format!("{name}: klamm does not support {} for a single listener", key.name);
+        return Some(Finding::failed(STEP, found, Some(unset)));
+    }
+    let is_in_file = value.is_some() && review.setting(name) == value.map(str::trim);
+    (!key.is_dynamic() && !is_in_file).then(|| {
+        let found = format!("{name} is set dynamically, and klamm reads it only from the file");
+        Finding::failed(STEP, found, Some(format!("put its value in the file, and {unset}")))
+    })
+}

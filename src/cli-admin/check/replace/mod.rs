@@ -1,0 +1,186 @@
+//! `check --replace`: lists what stands in the way of replacing one node now. It only reads.
+
+mod for_kafka;
+mod for_klamm;
+mod identity;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::output::Output;
+use klamm_cli_base::programs::{self, Program};
+use klamm_client::{ClientError, Cluster};
+use klamm_config::BrokerConfig;
+use klamm_types::{BrokerId, TopicPartition, plural};
+
+use super::report::{Finding, Report};
+use crate::cluster::survey::{Obstacle, Survey, TopicConfigs, topic_configs};
+
+/// So that a node that does not answer is reported soon.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What `klamm serve` would make of a node's file and directories.
+#[derive(Debug, Default)]
+pub struct NodeReview {
+    /// The settings as written.
+    pub settings: BTreeMap<String, String>,
+    /// Without the refused settings; `None` if it is invalid even so.
+    pub config: Option<BrokerConfig>,
+    pub node_id: Option<i32>,
+    /// From the directories.
+    pub cluster_id: Option<String>,
+    /// The partitions with messages of formats 0 and 1.
+    pub old_formats: Vec<TopicPartition>,
+    /// The features that klamm supports: name, minimum and maximum level.
+    pub features: Vec<(&'static str, i16, i16)>,
+    pub findings: Vec<Finding>,
+}
+
+impl NodeReview {
+    fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.get(name).map(|value| value.trim()).filter(|value| !value.is_empty())
+    }
+
+    fn id(&self) -> Option<i32> {
+        self.node_id.or_else(|| self.setting("node.id").or(self.setting("broker.id"))?.parse().ok())
+    }
+}
+
+/// The program that is to run next.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Successor {
+    Klamm,
+    Kafka,
+}
+
+/// What the checks know of the running cluster.
+struct Subject<'a> {
+    cluster: &'a Cluster,
+    review: &'a NodeReview,
+    /// The node, if it is a running broker.
+    broker: Option<BrokerId>,
+    /// The finalized feature levels.
+    levels: BTreeMap<String, i16>,
+    topics: TopicConfigs,
+}
+
+pub(super) struct Replacement<'a> {
+    pub connection: &'a Connection,
+    pub successor: Successor,
+    pub allows_downtime: bool,
+    pub is_json: bool,
+}
+
+impl Replacement<'_> {
+    pub(super) fn check(&self, review: &NodeReview, output: &mut Output) -> anyhow::Result<Exit> {
+        block_on(0, async {
+            let mut findings = match self.successor {
+                Successor::Klamm => for_klamm::of_file(review),
+                Successor::Kafka => for_kafka::of_file(review),
+            };
+            let timeout = self.connection.timeout.time.max(REQUEST_TIMEOUT);
+            let examined = match self.connection.cluster_with(output, |options| options.limit(timeout)).await
+            {
+                Ok(cluster) => self.examine(&cluster, review, &mut findings).await,
+                Err(error) => Err(error.downcast::<ClientError>()?),
+            };
+            if let Err(error) = examined {
+                let remedy = "run 'klamm check'; the user must be allowed to describe the cluster, every topic, and \
+                    their configurations";
+                findings.push(Finding::failed("cluster", error.to_string(), Some(remedy.to_owned())));
+            }
+            let mut report = Report::new(output, self.is_json);
+            findings.iter().try_for_each(|finding| report.add(finding))?;
+            let exit = report.exit();
+            let node = review.id().map_or_else(|| "the node".to_owned(), |id| format!("node {id}"));
+            match findings.iter().filter(|finding| !finding.is_ok).count() {
+                0 => output.info(format_args!("{node} can be replaced now")),
+                count => {
+                    output.info(format_args!("{node} cannot be replaced now: {}", plural(count, "obstacle")));
+                }
+            }
+            Ok(exit)
+        })
+    }
+
+    async fn examine(
+        &self,
+        cluster: &Cluster,
+        review: &NodeReview,
+        findings: &mut Vec<Finding>,
+    ) -> Result<(), ClientError> {
+        let connection = cluster.any_connection().await?;
+        let levels = connection.versions().finalized_features().map(|(name, _, max)| (name.to_owned(), max));
+        let levels: BTreeMap<String, i16> = levels.collect();
+        if !levels.contains_key(for_klamm::METADATA_VERSION) {
+            findings.push(for_klamm::zookeeper(
+                "cluster",
+                "the cluster runs in ZooKeeper mode, or before Kafka 3.3",
+            ));
+            return Ok(());
+        }
+        let survey = Survey::take(cluster).await?;
+        let identity = identity::check(review, &survey);
+        let node = review.id().filter(|_| identity.is_member);
+        let broker = node.map(BrokerId).filter(|id| survey.is_answering(*id));
+        let program = match node {
+            Some(id) => program_of(cluster, &survey, id).await,
+            None => None,
+        };
+        if let Some(id) = node {
+            let program =
+                program.as_ref().map_or_else(|| "an unknown program".to_owned(), ToString::to_string);
+            let cluster_id = survey.metadata.cluster_id.as_deref().unwrap_or_default();
+            findings.push(Finding::ok("node", format!("node {id} of cluster {cluster_id} runs {program}")));
+        }
+        findings.extend(identity.findings);
+        findings.extend(survey.obstacles.iter().map(failed));
+        survey.check_complete(cluster).await?;
+        let topics = topic_configs(cluster, broker, &survey.metadata).await?;
+        if node.is_some() {
+            self.add_interruptions(
+                &survey.interruptions(node, &topics),
+                survey.obstacles.is_empty(),
+                findings,
+            );
+        }
+        let subject = Subject { cluster, review, broker, levels, topics };
+        if self.successor == Successor::Kafka {
+            findings.extend(for_kafka::of_cluster(&subject).await?);
+            return Ok(());
+        }
+        findings.extend(for_klamm::of_cluster(&subject).await?);
+        if program.is_some_and(|program| program != Program::Kafka) {
+            let back = for_kafka::of_cluster(&subject).await?.into_iter().filter(|finding| !finding.is_ok);
+            findings.extend(back.map(|finding| Finding::warning("way back", finding.found, finding.remedy)));
+        }
+        Ok(())
+    }
+
+    fn add_interruptions(&self, interruptions: &[Obstacle], is_at_rest: bool, findings: &mut Vec<Finding>) {
+        if interruptions.is_empty() && is_at_rest {
+            findings.push(Finding::ok("stop", "every partition and the quorum stay available"));
+        }
+        findings.extend(interruptions.iter().map(|it| match self.allows_downtime {
+            true => Finding::warning(&it.subject, &it.found, Some(it.remedy.clone())),
+            false => Finding::failed(
+                &it.subject,
+                &it.found,
+                Some(format!("{}; or give --allow-downtime", it.remedy)),
+            ),
+        }));
+    }
+}
+
+async fn program_of(cluster: &Cluster, survey: &Survey, id: i32) -> Option<Program> {
+    let mut nodes: BTreeMap<i32, Option<String>> = survey.brokers.iter().map(|&id| (id, None)).collect();
+    let voter = survey.quorum.iter().flat_map(|quorum| quorum.voters()).find(|voter| voter.id == id);
+    nodes.extend(voter.map(|voter| (id, voter.address.clone())));
+    programs::of_nodes(cluster, &nodes).await.remove(&id)
+}
+
+fn failed(obstacle: &Obstacle) -> Finding {
+    Finding::failed(&obstacle.subject, &obstacle.found, Some(obstacle.remedy.clone()))
+}

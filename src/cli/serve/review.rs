@@ -1,0 +1,136 @@
+//! The half of `check --replace` that examines a node's file and directories, with the steps of `serve`.
+
+use std::path::Path;
+
+use klamm_cli_admin::check::{Finding, NodeReview};
+use klamm_config::properties::Pairs;
+use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, is_ignored_plugin};
+use klamm_node::embedded::unwritable_partition;
+use klamm_node::{StartError, StartReview, supported_features};
+
+use super::{read_properties, references};
+
+const SETTINGS: &str = "settings";
+const DIRECTORIES: &str = "directories";
+
+pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<NodeReview> {
+    let mut layers = Layers { file: read_properties(path)?, flags: flags.to_vec(), ..Layers::default() };
+    let mut review = NodeReview {
+        settings: layers.file.iter().chain(flags).cloned().collect(),
+        features: supported_features().collect(),
+        ..NodeReview::default()
+    };
+    let findings = &mut review.findings;
+    match references::resolve(&mut layers) {
+        Ok(warnings) => findings.extend(warnings.into_iter().map(|it| Finding::warning(SETTINGS, it, None))),
+        Err(error) => {
+            let remedy = "use Kafka's file, directory or environment provider, with the broker's environment";
+            findings.push(Finding::failed(SETTINGS, error.to_string(), Some(remedy.to_owned())));
+            remove(&mut layers, |name| name.starts_with("config.providers"));
+        }
+    }
+    if remove_refused(&mut layers, findings) {
+        let warnings = references::add_jaas_file(&mut layers);
+        findings.extend(warnings.into_iter().map(|warning| Finding::warning("sasl", warning, None)));
+    }
+    let Ok((config, warnings)) = BrokerConfig::load(layers) else {
+        let found = "the key stores and directories are not checked until the settings are valid";
+        findings.push(Finding::warning(DIRECTORIES, found, None));
+        return Ok(review);
+    };
+    add_warnings(warnings, findings);
+    for (listener, sasl) in &config.sasl {
+        // Kerberos alone is among the refusals.
+        if sasl.mechanisms.len() > 1
+            && sasl.mechanisms.iter().any(|it| it.name.eq_ignore_ascii_case("GSSAPI"))
+        {
+            let found = format!("listener {listener}: klamm rejects the clients that use GSSAPI (Kerberos)");
+            let remedy = "move them to another mechanism, and remove GSSAPI from sasl.enabled.mechanisms";
+            findings.push(Finding::failed("sasl", found, Some(remedy.to_owned())));
+        }
+    }
+    let start = StartReview::of(&config);
+    findings.extend(start.refusals.iter().map(refusal));
+    for path in &start.unformatted {
+        let found = format!("{} has no meta.properties: no node has run there", path.display());
+        let remedy = "run this command on the node's machine, in the working directory of its service";
+        findings.push(Finding::failed(DIRECTORIES, found, Some(remedy.to_owned())));
+    }
+    let unwritable = config.log_dirs.iter().filter_map(|dir| unwritable_partition(dir));
+    findings.extend(unwritable.map(|why| Finding::warning(DIRECTORIES, why.to_string(), None)));
+    Ok(NodeReview {
+        node_id: config.node_id.or(start.node_id),
+        cluster_id: start.cluster_id,
+        old_formats: start.old_formats,
+        config: Some(config),
+        ..review
+    })
+}
+
+/// Reports and removes the settings that `serve` refuses, until the rest loads. Returns whether it does.
+fn remove_refused(layers: &mut Layers, findings: &mut Vec<Finding>) -> bool {
+    loop {
+        let errors = match BrokerConfig::load(layers.clone()) {
+            Ok(_) => return true,
+            Err(ConfigError::Several(errors)) => errors,
+            Err(error) => vec![error],
+        };
+        let mut is_shorter = false;
+        for error in errors {
+            is_shorter |= error.key().is_some_and(|key| remove(layers, |name| name == key));
+            let text = error.to_string();
+            let (found, remedy) = match (&error, text.rsplit_once("; ")) {
+                (ConfigError::Unsupported { .. }, Some(parts)) => parts,
+                _ => (text.as_str(), "correct the file, or remove the setting"),
+            };
+            let finding = Finding::failed(SETTINGS, found, Some(remedy.to_owned()));
+            if !findings.contains(&finding) {
+                findings.push(finding);
+            }
+        }
+        if !is_shorter {
+            return false;
+        }
+    }
+}
+
+/// Returns whether any setting matched.
+fn remove(layers: &mut Layers, matches: impl Fn(&str) -> bool) -> bool {
+    let remove_from = |pairs: &mut Pairs| pairs.extract_if(.., |(name, _)| matches(name)).count();
+    remove_from(&mut layers.file) + remove_from(&mut layers.flags) > 0
+}
+
+/// `serve` starts despite these. They are obstacles if something that worked would stop.
+fn add_warnings(warnings: Vec<Warning>, findings: &mut Vec<Finding>) {
+    let mut without_effect = Vec::new();
+    for warning in warnings {
+        match warning {
+            Warning::Renamed { name, successors } => {
+                findings.push(Finding::renamed(SETTINGS, &name, &successors));
+            }
+            Warning::NoEffect { name, value, .. } if is_ignored_plugin(&name, &value) => {
+                findings.push(Finding::plugin(SETTINGS, &name, &value));
+            }
+            Warning::NoEffect { name, .. } => without_effect.push(name),
+            other => findings.push(Finding::warning(SETTINGS, other.to_string(), None)),
+        }
+    }
+    if !without_effect.is_empty() {
+        let found = format!("no effect in klamm: {}", without_effect.join(", "));
+        let remedy = "'klamm man klamm.properties' gives the reason for each";
+        findings.push(Finding::warning(SETTINGS, found, Some(remedy.to_owned())));
+    }
+}
+
+fn refusal(error: &StartError) -> Finding {
+    let (step, remedy) = match error {
+        StartError::Tls(_) => ("tls", "correct the listener's ssl.* settings, or replace the key store"),
+        StartError::Login(_) => (
+            "sasl",
+            "correct the listener's sasl.* settings; if the broker has a JAAS file, give this command its KAFKA_OPTS",
+        ),
+        StartError::Override(_) => (SETTINGS, "correct the file, or remove the setting"),
+        _ => (DIRECTORIES, "'klamm serve' refuses the directories until this is resolved"),
+    };
+    Finding::failed(step, error.to_string(), Some(remedy.to_owned()))
+}

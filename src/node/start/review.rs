@@ -1,0 +1,121 @@
+//! Runs the checks of a start without locking, binding or writing, so that it works beside a running node.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_config::BrokerConfig;
+use klamm_server::{Certificates, SaslConfig, connection_limits};
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::reader::LogReader;
+use klamm_storage::{Disk, RealDisk, StorageError};
+use klamm_types::{Clock, SystemClock, TopicPartition};
+
+use super::directories::{all_paths, examine};
+use super::scan::DirectoryScan;
+use crate::error::StartError;
+
+/// What a start with this configuration would meet.
+#[derive(Debug, Default)]
+pub struct StartReview {
+    /// Everything that would stop the start. A start itself reports only the first.
+    pub refusals: Vec<StartError>,
+    /// From `meta.properties`.
+    pub node_id: Option<i32>,
+    /// From `meta.properties`.
+    pub cluster_id: Option<String>,
+    /// The configured directories without a `meta.properties`.
+    pub unformatted: Vec<PathBuf>,
+    /// The partitions with a segment that begins in message format 0 or 1.
+    pub old_formats: Vec<TopicPartition>,
+}
+
+impl StartReview {
+    #[must_use]
+    pub fn of(config: &BrokerConfig) -> Self {
+        let mut review = Self::default();
+        let disk: Arc<dyn Disk> = RealDisk::new();
+        review.check_listeners(config);
+        review.refuse(connection_limits::of(config).err());
+        let paths = all_paths(config);
+        review.scan(&disk, &paths);
+        let examine = || examine(&disk, config, &paths, true);
+        // The running node may delete a snapshot or create a partition between two reads.
+        match examine().or_else(|_| examine()) {
+            Ok(validated) => {
+                review.check_listeners(&validated.found.image().broker_config(config, validated.node_id));
+            }
+            Err(error) => review.refuse(Some(error)),
+        }
+        review
+    }
+
+    fn refuse(&mut self, error: Option<impl Into<StartError>>) {
+        let Some(error) = error.map(Into::into) else { return };
+        if !self.refusals.iter().any(|known| known.to_string() == error.to_string()) {
+            self.refusals.push(error);
+        }
+    }
+
+    /// Checks each listener alone, so that one's error does not hide another's.
+    fn check_listeners(&mut self, config: &BrokerConfig) {
+        let mut bare = config.clone();
+        bare.tls.clear();
+        bare.sasl.clear();
+        for (name, tls) in &config.tls {
+            let mut one = bare.clone();
+            one.tls.insert(name.clone(), tls.clone());
+            self.refuse(Certificates::load(&one).err());
+        }
+        for (name, sasl) in &config.sasl {
+            let mut one = bare.clone();
+            one.sasl.insert(name.clone(), sasl.clone());
+            self.refuse(SaslConfig::read(&one).err());
+        }
+        if let Ok(certificates) = Certificates::load(&bare) {
+            let clock: Arc<dyn Clock> = SystemClock::new();
+            self.refuse(certificates.calls(config, &clock).err());
+        }
+    }
+
+    fn scan(&mut self, disk: &Arc<dyn Disk>, paths: &[PathBuf]) {
+        for path in paths {
+            let scan = match DirectoryScan::read(&**disk, path) {
+                Ok(scan) => scan,
+                Err(error) => {
+                    self.refuse(Some(error));
+                    continue;
+                }
+            };
+            match scan.meta {
+                Some(meta) => {
+                    self.node_id = self.node_id.or(meta.node_id);
+                    self.cluster_id = self.cluster_id.take().or(meta.cluster_id);
+                }
+                None => self.unformatted.push(path.clone()),
+            }
+            for log in scan.logs {
+                match has_old_formats(disk, &log.path) {
+                    Ok(found) => self.old_formats.extend(found.then_some(log.partition)),
+                    // The running node has deleted or moved it.
+                    Err(_) if !log.path.exists() => {}
+                    Err(error) => self.refuse(Some(error)),
+                }
+            }
+        }
+    }
+}
+
+/// Reads only the start of each segment, because a log changes from the old formats to the new one.
+fn has_old_formats(disk: &Arc<dyn Disk>, folder: &Path) -> Result<bool, StorageError> {
+    for segment in LogReader::in_dir(Arc::clone(disk), folder).segments()? {
+        let path = folder.join(file_name(segment.base, Suffix::Log));
+        match klamm_storage::inspect::begins_in_old_format(&**disk, &path) {
+            Ok(true) => return Ok(true),
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+                return Err(StorageError::Io { action: "read", path, source });
+            }
+            _ => {}
+        }
+    }
+    Ok(false)
+}
