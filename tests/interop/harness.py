@@ -152,21 +152,27 @@ class Driver:
         self.process.close()
 
 
+def kafka_environment(version: str | None) -> dict[str, str]:
+    """The environment in which peers/kafka runs this release; without one, its default."""
+    return {**os.environ, "KAFKA_VERSION": version} if version else dict(os.environ)
+
+
 @functools.cache
-def class_of(tool: str) -> str:
-    """The main class of a tool in the release that runs."""
-    return subprocess.run([KAFKA, "class", tool], capture_output=True, text=True, check=True).stdout.strip()
+def class_of(tool: str, version: str | None = None) -> str:
+    """The main class of a tool."""
+    return subprocess.run([KAFKA, "class", tool], capture_output=True, text=True, check=True, env=kafka_environment(version)).stdout.strip()
 
 
 class KafkaTools:
     """Kafka's own command-line tools, many in one JVM."""
 
-    def __init__(self, cwd: Path = ROOT) -> None:
-        self.process = LineProcess([KAFKA, "tools"], cwd=cwd)
+    def __init__(self, cwd: Path = ROOT, version: str | None = None) -> None:
+        self.version = version
+        self.process = LineProcess([KAFKA, "tools"], cwd=cwd, env=kafka_environment(version))
 
     def run(self, tool: str, *args: Any, given: str = "", seconds: float = 60) -> tuple[int, str, str]:
         """Exit code, stdout, stderr."""
-        request = {"class": class_of(tool), "args": [str(arg) for arg in args], "stdin": given, "seconds": seconds}
+        request = {"class": class_of(tool, self.version), "args": [str(arg) for arg in args], "stdin": given, "seconds": seconds}
         answer = self.process.call(request, seconds + 10)
         return answer["code"], *(base64.b64decode(answer[part]).decode(errors="replace") for part in ("out", "err"))
 

@@ -8,12 +8,12 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.*;
 import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
 import java.nio.charset.StandardCharsets;
 import java.util.*;
 import java.util.concurrent.*;
-// Exit is in the second package since 4.4.
-import org.apache.kafka.common.utils.*;
-import org.apache.kafka.common.utils.internals.*;
+import java.util.function.Consumer;
 
 public class Tools {
     static final class Ended extends RuntimeException {
@@ -27,13 +27,13 @@ public class Tools {
     public static void main(String[] ignored) throws Exception {
         PrintStream answers = System.out;
         ObjectMapper json = new ObjectMapper();
-        Exit.Procedure end = (code, message) -> {
-            exitCode = exitCode == null ? code : exitCode;
-            throw new Ended(code);
+        Consumer<Object[]> end = args -> {
+            exitCode = exitCode == null ? (Integer) args[0] : exitCode;
+            throw new Ended((Integer) args[0]);
         };
-        Exit.setExitProcedure(end);
-        Exit.setHaltProcedure(end);
-        Exit.setShutdownHookAdder((name, hook) -> hooks.add(hook));
+        intercept("setExitProcedure", end);
+        intercept("setHaltProcedure", end);
+        intercept("setShutdownHookAdder", args -> hooks.add((Runnable) args[1]));
         BufferedReader requests = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         for (String line; (line = requests.readLine()) != null; ) {
             JsonNode request = json.readTree(line);
@@ -47,6 +47,21 @@ public class Tools {
             answers.flush();
         }
         Runtime.getRuntime().halt(0);
+    }
+
+    /// Calls a setter of Kafka's Exit by reflection: 4.4 moved the class into a package that 3.9 does not have.
+    static void intercept(String name, Consumer<Object[]> action) throws Exception {
+        Class<?> exit;
+        try {
+            exit = Class.forName("org.apache.kafka.common.utils.internals.Exit");
+        } catch (ClassNotFoundException older) {
+            exit = Class.forName("org.apache.kafka.common.utils.Exit");
+        }
+        Method setter = Arrays.stream(exit.getMethods()).filter(method -> method.getName().equals(name)).findFirst().orElseThrow();
+        setter.invoke(null, Proxy.newProxyInstance(exit.getClassLoader(), setter.getParameterTypes(), (proxy, method, args) -> {
+            action.accept(args);
+            return null;
+        }));
     }
 
     static int run(JsonNode request, OutputStream out, OutputStream err) throws Exception {
