@@ -22,6 +22,7 @@ from harness import Mismatch, free_ports, klamm, shorten, tail, wait_until
 CLIENTS = 0
 NOWHERE = "02:00:00:00:00:ff"
 PATIENCE = 180
+FAULTS = re.compile(r"panicked|Encountered [\w ]+ fault")
 numbers = itertools.count()
 
 
@@ -33,16 +34,19 @@ def command(*words, check=True):
 
 
 class Loopback:
-    """All on 127.0.0.1, each node with two ports."""
+    """All on 127.0.0.1, each node with three ports."""
 
     def __init__(self, count):
-        self.first = free_ports(2 * count)
+        self.first = free_ports(3 * count)
 
     def listener(self, node):
-        return f"127.0.0.1:{self.first + 2 * (node - 1)}"
+        return f"127.0.0.1:{self.first + 3 * node - 3}"
 
     def controller(self, node):
-        return f"127.0.0.1:{self.first + 2 * node - 1}"
+        return f"127.0.0.1:{self.first + 3 * node - 2}"
+
+    def inter_broker(self, node):
+        return f"127.0.0.1:{self.first + 3 * node - 1}"
 
     def inside(self, _):
         return []
@@ -90,6 +94,9 @@ class Networks:
 
     def controller(self, node):
         return f"{self.address(node)}:9093"
+
+    def inter_broker(self, node):
+        return f"{self.address(node)}:9094"
 
     def inside(self, node):
         return ["nsenter", f"--net=/run/netns/{self.space(node)}"]
@@ -192,8 +199,16 @@ class Node:
     def wipe(self):
         shutil.rmtree(self.directory)
 
+    def metadata_directory(self):
+        return self.directory
+
     def directory_id(self):
-        return re.search(r"^directory.id=(.+)$", (self.directory / "meta.properties").read_text(), re.MULTILINE).group(1)
+        return re.search(r"^directory.id=(.+)$", (self.metadata_directory() / "meta.properties").read_text(), re.MULTILINE).group(1)
+
+    def faults(self):
+        """klamm's panics and Kafka's metadata faults, each with the line after it."""
+        lines = self.out.read_text(errors="replace").splitlines()
+        return [f"fault: node {self.number}: {' '.join(lines[at:at + 2])}" for at, line in enumerate(lines) if FAULTS.search(line)]
 
     def log_bytes(self, partition):
         """The folder's segments, one behind the other; None where it has no such folder."""
@@ -212,13 +227,16 @@ class Cluster:
         self.disks = []
         self.network = self.make_network(count) if is_apart else Loopback(count)
         self.quorum = ",".join(f"{node}@{self.network.controller(node)}" for node in range(1, voters + 1))
-        self.nodes = {number: Node(self, number) for number in range(1, count + 1)}
         self.voters = voters
+        self.nodes = {number: self.make_node(number) for number in range(1, count + 1)}
         for node in self.nodes.values():
             node.place.mkdir()
             if disk_mib:
                 self.mount(node.place, disk_mib)
         self.bootstrap = ",".join(self.network.listener(number) for number in self.nodes)
+
+    def make_node(self, number):
+        return Node(self, number)
 
     def make_network(self, count):
         try:
@@ -317,6 +335,15 @@ class Cluster:
             if time.monotonic() > deadline:
                 raise Mismatch(f"all replicas in sync: not within {seconds} s; leader, replicas and ISR: {shorten(behind())}")
             time.sleep(0.3)
+
+    def stop_all(self):
+        """In order; the exit codes by node."""
+        for node in self.nodes.values():
+            node.process.terminate()
+        return {node: node.await_end() for node in self.nodes.values()}
+
+    def faults(self):
+        return [fault for node in self.nodes.values() for fault in node.faults()]
 
     def close(self):
         for node in self.nodes.values():

@@ -2,10 +2,13 @@
 work. Nothing that was acknowledged with acks=all is lost, doubled or out of order; readers see one log; commits never
 go back; transactions are seen whole or not at all; in the end all replicas hold the same bytes, and `klamm verify` finds nothing.
 
+The same holds where some nodes run Apache Kafka, and a node's program is replaced as a further kind of fault. A sample leaves that out.
+
 The plan of faults follows from a seed, which is printed. For a longer run:
 
     SEED=7                the plan of an earlier run
-    CHAOS_FAULTS=100      faults of the first case
+    CHAOS_FAULTS=100      faults of the first case (9), and of the mixed cluster (100)
+    CHAOS_KAFKA=3.9.1     the release of Kafka in the mixed cluster (4.4.0)
     CHAOS_KINDS=wipe,kill only these kinds of them
     CHAOS_ROUNDS=10       rounds of reassignments of the second
     CHAOS_RECORDS=1000000 go on, with further faults, until so many records are acknowledged
@@ -15,6 +18,7 @@ The plan of faults follows from a seed, which is printed. For a longer run:
 
 import collections
 import contextlib
+import functools
 import os
 import random
 import shutil
@@ -27,6 +31,7 @@ import history
 import transacted
 from harness import HERE, PEERS_HOME, Mismatch, klamm, run_klamm, shorten, tail, wait_until
 from history import History, value
+from mixed import Kafka, Klamm, Layout, MixedCluster
 from nodes import CLIENTS, PATIENCE, Cluster
 from transacted import Transacted
 
@@ -38,6 +43,8 @@ SETTINGS = ["min.insync.replicas=2", "default.replication.factor=3", "offsets.to
             "transaction.state.log.num.partitions=4", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
             "group.initial.rebalance.delay.ms=500", "log.retention.check.interval.ms=10000"]
 FAULTS = int(os.environ.get("CHAOS_FAULTS", "9"))
+MIXED_FAULTS = int(os.environ.get("CHAOS_FAULTS", "100"))
+KAFKA, KLAMM = Kafka(os.environ.get("CHAOS_KAFKA", "4.4.0")), Klamm()
 ROUNDS = int(os.environ.get("CHAOS_ROUNDS", "1"))
 RECORDS = int(os.environ.get("CHAOS_RECORDS", "0"))
 RATE = os.environ.get("CHAOS_RATE", "500")
@@ -195,14 +202,17 @@ class Storm:
         self.began = time.monotonic()
         self.counts = collections.Counter()
         self.wrong = []
-        self.kinds = [self.kill, self.kill_leader, self.kill_controller, self.kill_two, self.kill_all, self.pause, self.pause_leader,
-                      self.stop, self.roll, self.wipe]
+        self.kinds = self.kinds_anywhere()
         if not cluster.why_no_networks:
             self.kinds += [self.cut_off, self.cut_from_nodes, self.mute, self.deaf, self.cut_pair, self.cut_and_kill]
         if not cluster.why_no_disks:
             self.kinds += [self.fill]
         if wanted := os.environ.get("CHAOS_KINDS"):
             self.kinds = [kind for kind in self.kinds if kind.__name__ in wanted.split(",")]
+
+    def kinds_anywhere(self):
+        return [self.kill, self.kill_leader, self.kill_controller, self.kill_two, self.kill_all, self.pause, self.pause_leader,
+                self.stop, self.roll, self.wipe]
 
     def plan(self, count):
         """Every kind before one comes again."""
@@ -280,11 +290,14 @@ class Storm:
         node = self.cluster.nodes[number]
         self.cluster.await_ready([number])
         self.say(f"SIGTERM to node {number}{why}, back after {3 * strength:.1f} s")
-        code = node.stop()
-        if code != 0:
-            self.wrong.append(f"node {number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
+        self.end_in_order(node)
         self.hold(3 * strength)
         node.start()
+
+    def end_in_order(self, node):
+        code = node.stop()
+        if code != 0:
+            self.wrong.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
 
     def roll(self, _, strength):
         """As an administrator does it: the next one when this one is back."""
@@ -370,6 +383,44 @@ class Storm:
         self.cluster.await_whole()
 
 
+class MixedStorm(Storm):
+    """Both programs are among the voters at all times."""
+
+    def kinds_anywhere(self):
+        return [*super().kinds_anywhere(), self.replace, self.kill_and_replace, self.kill_and_replace]
+
+    def strike(self, kind, number, strength, gap):
+        """Kafka takes longer to start than a fault lasts, so most faults wait for it: otherwise it would hardly ever serve."""
+        if gap > 0.5:
+            self.cluster.await_ready()
+        super().strike(kind, number, strength, gap)
+
+    def replaceable(self, number):
+        """This node, unless it is the only voter with its program."""
+        node = self.cluster.nodes[number]
+        others = [voter for voter in self.cluster.controllers if voter is not node]
+        return self.rng.choice(others) if node.is_voter and all(voter.program != node.program for voter in others) else node
+
+    def start_other_program(self, node):
+        node.program = KLAMM if node.program == KAFKA else KAFKA
+        self.say(f"now {self.cluster.state()}")
+        node.start()
+
+    def replace(self, number, _):
+        node = self.replaceable(number)
+        self.cluster.await_ready([node.number])
+        self.say(f"SIGTERM to node {node.number}, to replace its program")
+        self.end_in_order(node)
+        self.start_other_program(node)
+
+    def kill_and_replace(self, number, strength):
+        node = self.replaceable(number)
+        self.say(f"kill node {node.number}, to replace its program after {4 * strength:.1f} s")
+        node.kill()
+        self.hold(4 * strength)
+        self.start_other_program(node)
+
+
 class Mover(threading.Thread):
     """Moves partitions from nodes to nodes, at random, as long as it is let."""
 
@@ -400,13 +451,22 @@ class Mover(threading.Thread):
         wait_until("no reassignment is under way", lambda: self.cluster.run("reassign", "status")[0] == 0, PATIENCE)
 
 
-def run(world, title, count, partitions, moving, storm_of):
+def mixed_cluster(folder, count, settings, **options):
+    """Kafka formats the directories, with dynamic voters so that a wiped one can get its vote back. Every other node runs klamm."""
+    settings = [*settings, "log.cleaner.dedupe.buffer.size=4194304", f"initial.broker.registration.timeout.ms={PATIENCE * 1000}"]
+    cluster = MixedCluster(folder, KAFKA, Layout(voters="dynamic"), count, settings, **options)
+    for node in list(cluster.nodes.values())[1::2]:
+        node.program = KLAMM
+    return cluster
+
+
+def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm):
     """A whole run: a cluster, its clients, faults, and the judgement."""
     seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
     print(f"        seed {seed}", flush=True)
     rng = random.Random(seed)
     folder = Path(os.environ.get("CHAOS_KEEP", world.folder)) / f"chaos-{title}-{seed}"
-    cluster = Cluster(folder, count, settings=SETTINGS, disk_mib=int(os.environ.get("CHAOS_DISK_MIB", "512")))
+    cluster = make_cluster(folder, count, settings=SETTINGS, disk_mib=int(os.environ.get("CHAOS_DISK_MIB", "512")))
     clients = None
     try:
         for missing, why in (("partitions of the network", cluster.why_no_networks), ("full disks", cluster.why_no_disks)):
@@ -418,7 +478,7 @@ def run(world, title, count, partitions, moving, storm_of):
         clients = Clients(cluster, partitions)
         clients.start_all()
         wait_until("acknowledged records", lambda: clients.acknowledged() > 100, PATIENCE)
-        storm = Storm(cluster, rng)
+        storm = make_storm(cluster, rng)
         mover = Mover(cluster, partitions, seed, moving)
         mover.start()
         storm_of(storm, clients)
@@ -428,13 +488,17 @@ def run(world, title, count, partitions, moving, storm_of):
         storm.say("the last partition has moved")
         wrong = storm.wrong + conclude(cluster, clients, storm, mover)
         if wrong:
-            raise Mismatch("\n    ".join([f"{len(wrong)} findings, seed {seed}", *(shorten(line, 2_400) for line in history.shortened(wrong))]))
+            raise findings(wrong, seed)
     finally:
         if clients:
             clients.close()
         if "CHAOS_KEEP" in os.environ and cluster.disks:
             subprocess.run(["cp", "-a", "--sparse=always", folder, f"{folder}-kept"], check=False)
         cluster.close()
+
+
+def findings(wrong, seed):
+    return Mismatch("\n    ".join([f"{len(wrong)} findings, seed {seed}", *(shorten(line, 2_400) for line in history.shortened(wrong))]))
 
 
 def conclude(cluster, clients, storm, mover):
@@ -459,7 +523,7 @@ def conclude(cluster, clients, storm, mover):
         print(f"        {judged.sent_again} records sent again by librdkafka under a new epoch", flush=True)
     for why in judged.ended:
         print(f"        a producer could not go on: {why}", flush=True)
-    violations += judge_transactions(cluster, clients)
+    violations += transaction_violations(cluster, clients, [f"transactor-{identity}" for identity in TRANSACTORS])
     if judged.given_up:
         violations.append(f"given-up: {judged.given_up} records were not acknowledged within 300 s")
     return violations + replicas(cluster)
@@ -484,6 +548,11 @@ def judge(cluster, clients):
             judged.member(title.split("-")[0], title, clients.lines(title))
         elif title.startswith("watcher-"):
             judged.watcher(title.split("-")[1], title, clients.lines(title))
+    whole_log(cluster, judged)
+    return judged
+
+
+def whole_log(cluster, judged):
     reads = []
     for line in cluster.must("consume", TOPIC, "-e", "-f", "%p %o %x %y %s\\n", seconds=PATIENCE).splitlines():
         partition, offset, producer, epoch, held = line.split(b" ", 4)
@@ -492,16 +561,15 @@ def judge(cluster, clients):
             judged.found.append(f"said: the last reader: damaged record at {partition}:{offset}: {held[:60]!r}")
         reads.append((int(partition), int(offset), (identity << history.SHIFT) + number, (int(producer), int(epoch))))
     judged.whole_log(reads)
-    return judged
 
 
-def judge_transactions(cluster, clients):
+def transaction_violations(cluster, clients, titles):
     """Once the last one is over, that of a client which gave it up too."""
     states = [f"--state={state}" for state in ("Ongoing", "PrepareCommit", "PrepareAbort")]
     wait_until("no transaction is open", lambda: cluster.ask("transactions", "list", *states) == [], PATIENCE)
     judged = Transacted()
-    for identity in TRANSACTORS:
-        judged.client(f"transactor-{identity}", clients.lines(f"transactor-{identity}"))
+    for title in titles:
+        judged.client(title, clients.lines(title))
     lines = cluster.must("consume", TRANSACTED, "-e", "-f", "%p %o %s\\n", seconds=PATIENCE).splitlines()
     reads = (tuple(map(int, line.split(b" ", 4)[:4])) for line in lines)
     judged.committed_log((partition, offset, (identity << history.SHIFT) + number) for partition, offset, identity, number in reads)
@@ -517,18 +585,14 @@ def replicas(cluster):
     """After a stop in order every directory is sound, and the logs of a partition are the same bytes."""
     found = []
     assigned = {f"{topic}-{number}": part["replicas"] for (topic, number), part in (cluster.partitions() or {}).items()}
-    for node in cluster.nodes.values():
-        node.process.terminate()
-    for node in cluster.nodes.values():
-        code = node.await_end()
+    for node, code in cluster.stop_all().items():
         if code != 0:
             found.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
     for node in cluster.nodes.values():
         code, out, err = run_klamm("verify", node.directory, seconds=PATIENCE)
         if code != 0:
             found.append(f"verify of node {node.number}: exit {code}: {(out + err).decode(errors='replace')}")
-        if "panicked" in Path(node.out).read_text(errors="replace"):
-            found.append(f"node {node.number} panicked: {tail(node.out, 2_000)}")
+    found += cluster.faults()
     for partition, numbers in assigned.items():
         held = {number: cluster.nodes[number].log_bytes(partition) for number in numbers}
         if None in held.values():
@@ -551,8 +615,8 @@ def differences(held):
     return f"lengths {({number: len(log) for number, log in held.items()})}, the same up to byte {first}"
 
 
-def all_faults(storm, clients):
-    for turn, strike in enumerate(storm.plan(FAULTS)):
+def all_faults(storm, clients, count=FAULTS):
+    for turn, strike in enumerate(storm.plan(count)):
         storm.strike(*strike)
         if turn % 5 == 4:
             clients.churn(turn)
@@ -582,3 +646,6 @@ def cases(world, book):
         return
     book.case("faults of every kind lose, double and reorder nothing", run, world, "faults", 4, 6, 1, all_faults)
     book.case("nor do bounces while 20 partitions are reassigned", run, world, "bounces", 5, 20, 20, bounces)
+    if world.sample is None:
+        book.case(f"nor do faults on a mixed cluster with {KAFKA}", run, world, "mixed", 4, 6, 1,
+                  functools.partial(all_faults, count=MIXED_FAULTS), mixed_cluster, MixedStorm)
