@@ -5,6 +5,7 @@ The applications are in drivers/applications. Their libraries are fetched from M
 
 import collections
 import contextlib
+import fcntl
 import functools
 import http.client
 import json
@@ -43,12 +44,16 @@ def jars(name: str) -> Path:
     """An application's libraries, fetched if they are not there."""
     coordinates = LIBRARIES[name]
     folder = PEERS_HOME / "applications" / coordinates[0].replace(":", "-")
-    if not (folder / ".complete").exists():
-        shutil.rmtree(folder, ignore_errors=True)
-        done = subprocess.run([KAFKA, "jars", folder, *coordinates], capture_output=True, text=True)
-        if done.returncode != 0:
-            raise Mismatch(f"the libraries of {name} could not be fetched: {shorten(done.stdout + done.stderr)}")
-        (folder / ".complete").touch()
+    folder.parent.mkdir(parents=True, exist_ok=True)
+    with open(f"{folder}.lock", "w") as lock:
+        # Suites that run at the same time share the libraries of Streams.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / ".complete").exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            done = subprocess.run([KAFKA, "jars", folder, *coordinates], capture_output=True, text=True)
+            if done.returncode != 0:
+                raise Mismatch(f"the libraries of {name} could not be fetched: {shorten(done.stdout + done.stderr)}")
+            (folder / ".complete").touch()
     return folder
 
 
