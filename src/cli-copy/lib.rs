@@ -1,4 +1,8 @@
 //! The commands that copy logs with their offsets: `backup`, `restore` and `mirror`.
 
 pub mod cluster_source;
+pub mod cluster_target;
 pub mod copier;
+mod directory_source;
+mod producing_target;
+pub mod restore;

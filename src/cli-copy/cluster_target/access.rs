@@ -1,0 +1,173 @@
+//! Chooses the ACLs and quotas that go with the copied topics, and applies them to a target cluster of any kind.
+
+use std::collections::BTreeSet;
+
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::quotas::{self, QuotaEntity};
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
+use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAclsRequest};
+use klamm_security::authorization::ResourceType;
+use klamm_security::authorization::acl::{ANY, PatternType};
+
+use crate::copier::{Acl, Description, Fault, Omission, OmissionKind, Quota, Selection};
+
+/// A controller writes the ACLs of one request as one batch.
+const ACLS_PER_REQUEST: usize = 1_000;
+
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct AccessArgs {
+    /// With TOPIC, also copy the ACLs that apply to these topics, limited to them
+    #[arg(long, conflicts_with = "no_acls")]
+    pub acls: bool,
+
+    /// Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]
+    #[arg(long)]
+    pub no_acls: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All ACLs and quotas.
+    Cluster,
+    /// The ACLs that apply to the copied topics.
+    Topics,
+    Nothing,
+}
+
+impl AccessArgs {
+    /// Copying some topics grants nothing unless that is asked for.
+    pub fn scope(self, selection: &Selection) -> Scope {
+        match selection.topics.is_empty() {
+            _ if self.no_acls => Scope::Nothing,
+            true => Scope::Cluster,
+            false if self.acls => Scope::Topics,
+            false => Scope::Nothing,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Access {
+    pub acls: BTreeSet<Acl>,
+    pub quotas: Vec<Quota>,
+}
+
+/// The ACLs that apply to `topic`, as literal ACLs for `name`. A prefix or a wildcard would reach other topics too.
+pub fn acls_of_topic<'a>(acls: &'a [Acl], topic: &'a str, name: &'a str) -> impl Iterator<Item = Acl> + 'a {
+    let applies = move |acl: &&Acl| match PatternType::from_id(acl.pattern_type) {
+        _ if acl.resource_type != ResourceType::Topic.id() => false,
+        Some(PatternType::Prefixed) => topic.starts_with(&acl.resource_name),
+        _ => acl.resource_name == topic || acl.resource_name == ANY,
+    };
+    acls.iter().filter(applies).map(|acl| Acl {
+        resource_name: name.to_owned(),
+        pattern_type: PatternType::Literal.id(),
+        ..acl.clone()
+    })
+}
+
+impl Access {
+    /// What could not be read from the source stays as it is in `earlier`.
+    pub fn of(description: &Description, scope: Scope, earlier: &Self) -> Self {
+        let acls = match (&description.acls, scope) {
+            (_, Scope::Nothing) => BTreeSet::new(),
+            (None, _) => earlier.acls.clone(),
+            (Some(acls), Scope::Cluster) => acls.iter().cloned().collect(),
+            (Some(acls), Scope::Topics) => {
+                let names = description.topics.iter().map(|topic| topic.name.as_str());
+                names.flat_map(|name| acls_of_topic(acls, name, name)).collect()
+            }
+        };
+        let quotas = description.quotas.as_ref().unwrap_or(&earlier.quotas);
+        Self { acls, quotas: if scope == Scope::Cluster { quotas.clone() } else { Vec::new() } }
+    }
+
+    /// Applies the difference from `earlier`, which was applied before. Other ACLs and quotas of the target stay. Fails
+    /// only with an error that may pass.
+    pub async fn apply(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<Vec<Omission>> {
+        let mut omissions = Vec::new();
+        match self.apply_acls(cluster, earlier).await {
+            Ok(()) => {}
+            Err(error) if error.is_retriable() => return Err(error.into()),
+            Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
+                let reason = "the target has no authorizer, so it allows everything to everyone";
+                omissions.push(Omission::warning(OmissionKind::Acl, "", reason));
+            }
+            Err(error) => omissions.push(Omission::failure(OmissionKind::Acl, "", error)),
+        }
+        match self.apply_quotas(cluster, earlier).await {
+            Ok(()) => {}
+            Err(error) if Fault::is_transient(&error) => return Err(error),
+            Err(error) => omissions.push(Omission::failure(OmissionKind::Quota, "", in_one_line(&error))),
+        }
+        Ok(omissions)
+    }
+
+    async fn apply_acls(&self, cluster: &Cluster, earlier: &Self) -> Result<(), ClientError> {
+        let about = || "ACLs".to_owned();
+        let added: Vec<&Acl> = self.acls.difference(&earlier.acls).collect();
+        for acls in added.chunks(ACLS_PER_REQUEST) {
+            let creations = acls.iter().map(|acl| creation(acl)).collect();
+            for result in
+                cluster.controller(&CreateAclsRequest { creations, ..Default::default() }).await?.results
+            {
+                BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+            }
+        }
+        let removed: Vec<&Acl> = earlier.acls.difference(&self.acls).collect();
+        for acls in removed.chunks(ACLS_PER_REQUEST) {
+            let filters = acls.iter().map(|acl| filter(acl)).collect();
+            let response = cluster.controller(&DeleteAclsRequest { filters, ..Default::default() }).await?;
+            for result in response.filter_results {
+                BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply_quotas(&self, cluster: &Cluster, earlier: &Self) -> anyhow::Result<()> {
+        let by_entity = |quotas: &[Quota]| -> std::collections::BTreeMap<_, _> {
+            quotas.iter().map(|it| (QuotaEntity::new(it.entity.clone()), it.values.clone())).collect()
+        };
+        let (wanted, earlier) = (by_entity(&self.quotas), by_entity(&earlier.quotas));
+        for entity in wanted.keys().chain(earlier.keys()).collect::<BTreeSet<_>>() {
+            let (wanted, earlier) = (wanted.get(entity), earlier.get(entity));
+            if wanted != earlier {
+                let keys: BTreeSet<&String> =
+                    wanted.into_iter().chain(earlier).flat_map(|it| it.keys()).collect();
+                let value = |key: &str| wanted.and_then(|wanted| wanted.get(key)).copied();
+                let changes: Vec<_> = keys.into_iter().map(|key| (key.as_str(), value(key))).collect();
+                quotas::change(cluster, entity, changes, false).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn creation(acl: &Acl) -> AclCreation {
+    AclCreation {
+        resource_type: acl.resource_type,
+        resource_name: acl.resource_name.as_str().into(),
+        resource_pattern_type: acl.pattern_type,
+        principal: acl.principal.as_str().into(),
+        host: acl.host.as_str().into(),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
+        ..Default::default()
+    }
+}
+
+fn filter(acl: &Acl) -> DeleteAclsFilter {
+    DeleteAclsFilter {
+        resource_type_filter: acl.resource_type,
+        resource_name_filter: Some(acl.resource_name.as_str().into()),
+        pattern_type_filter: acl.pattern_type,
+        principal_filter: Some(acl.principal.as_str().into()),
+        host_filter: Some(acl.host.as_str().into()),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
+        ..Default::default()
+    }
+}

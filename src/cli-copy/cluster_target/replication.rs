@@ -1,0 +1,27 @@
+//! Chooses the replication factor of the topics that are created in a target cluster.
+
+use klamm_cli_base::brokers;
+use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_client::{ClientError, Cluster};
+
+#[derive(Debug, Clone, Copy)]
+pub struct Replication {
+    given: Option<i16>,
+    /// The target's `default.replication.factor`, which its `min.insync.replicas` is meant for.
+    default: i16,
+    /// Includes those that are down.
+    brokers: i16,
+}
+
+impl Replication {
+    pub async fn of(cluster: &Cluster, given: Option<i16>) -> Result<Self, ClientError> {
+        let configs = ResourceConfigs::of_brokers(cluster).await;
+        let default = configs.value("default.replication.factor").and_then(|it| it.parse().ok()).unwrap_or(1);
+        let (_, brokers) = brokers::registered(cluster).await?;
+        Ok(Self { given, default, brokers: i16::try_from(brokers.len()).unwrap_or(i16::MAX) })
+    }
+
+    pub fn factor(&self, in_source: i16) -> i16 {
+        self.given.unwrap_or(in_source.max(self.default).min(self.brokers).max(1))
+    }
+}

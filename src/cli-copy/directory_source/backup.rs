@@ -1,0 +1,239 @@
+//! The topics and groups of a backup: all that it has now, or what one of its runs had.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, bail};
+use klamm_cli_base::backup::{self as lists, Backup, Catalog, Run};
+use klamm_cli_base::directory::Directory;
+use klamm_storage::reader::LogReader;
+use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+
+use super::log::{Piece, StoredLog};
+use super::{Choice, Contents, StoredTopic, groups_by_topic};
+use crate::copier::{Acl, Gap, Group, GroupKind, GroupOffset, Quota, Topic};
+
+struct Reader<'a> {
+    directory: &'a Directory,
+    backup: &'a Backup,
+    choice: Choice<'a>,
+    /// The chosen run's, or the present one.
+    catalog: &'a Catalog,
+    /// The chosen run, or the last one.
+    run: &'a Run,
+    last_run: &'a Run,
+    groups: BTreeMap<TopicName, Vec<Group>>,
+}
+
+pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -> anyhow::Result<Contents> {
+    let last_run = backup.last_run()?.unwrap_or_default();
+    let chosen = choice.run.map(|number| kept_run(backup, number)).transpose()?;
+    let run = chosen.as_ref().unwrap_or(&last_run);
+    let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
+    let reader =
+        Reader { directory, backup, choice, catalog, run, last_run: &last_run, groups: groups_of(run) };
+    let mut contents = Contents {
+        cluster_id: Some(backup.marker.source_cluster_id.clone()),
+        run: (run.number > 0).then_some((run.number, run.time_ms)),
+        topics: Vec::new(),
+        acls: catalog.acls.iter().cloned().map(acl_of).collect(),
+        quotas: catalog
+            .quotas
+            .iter()
+            .cloned()
+            .map(|it| Quota { entity: it.entity, values: it.values })
+            .collect(),
+        warnings: run.omissions.iter().map(|omission| format!("in the backup, {omission}")).collect(),
+    };
+    if run.number == 0 {
+        let warning = "no run of the backup has ended, so it has no groups and may lack records";
+        contents.warnings.push(warning.to_owned());
+    }
+    for (name, listed) in &catalog.topics {
+        let name = TopicName::new(name)?;
+        let was_deleted =
+            listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
+        let is_current = listed.old_line.is_none() && !was_deleted;
+        if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
+            contents.topics.push(reader.line_at_time(&name, listed, &mut contents.warnings)?);
+        }
+    }
+    Ok(contents)
+}
+
+fn kept_run(backup: &Backup, number: u64) -> anyhow::Result<Run> {
+    if let Some(run) = backup.run(number)? {
+        return Ok(run);
+    }
+    let kept: Vec<String> = backup.run_numbers()?.iter().map(u64::to_string).collect();
+    bail!("the backup has no list of run {number}; it has those of these runs: {}", kept.join(", "))
+}
+
+fn acl_of(acl: lists::Acl) -> Acl {
+    let lists::Acl {
+        resource_type,
+        resource_name,
+        pattern_type,
+        principal,
+        host,
+        operation,
+        permission_type,
+    } = acl;
+    Acl { resource_type, resource_name, pattern_type, principal, host, operation, permission_type }
+}
+
+fn groups_of(run: &Run) -> BTreeMap<TopicName, Vec<Group>> {
+    let offset = |it: &lists::GroupOffset| {
+        Some(GroupOffset {
+            topic: TopicName::new(&it.topic).ok()?,
+            partition: it.partition,
+            offset: it.offset,
+            leader_epoch: Some(it.leader_epoch).filter(|epoch| *epoch >= 0),
+            metadata: it.metadata.clone(),
+        })
+    };
+    groups_by_topic(run.groups.iter().map(|(name, group)| Group {
+        name: name.clone(),
+        kind: if group.is_share { GroupKind::Share } else { GroupKind::Consumer },
+        offsets: group.offsets.iter().filter_map(offset).collect(),
+        settings: BTreeMap::new(),
+    }))
+}
+
+/// The name under which a run lists a topic. It changes when the topic becomes an old line.
+fn name_in(run: &Run, id: Uuid) -> Option<&str> {
+    run.catalog.topics.iter().find(|(_, listed)| listed.id == id).map(|(name, _)| name.as_str())
+}
+
+impl Reader<'_> {
+    /// The topic that had this name at the chosen time. If it was recreated since, that is an old line.
+    fn line_at_time(
+        &self,
+        name: &TopicName,
+        listed: &lists::Topic,
+        warnings: &mut Vec<String>,
+    ) -> anyhow::Result<StoredTopic> {
+        let until_ms = self.choice.until_ms_of(name);
+        let mut stored = self.topic(name, listed)?;
+        stored.cut(until_ms)?;
+        let Some(until_ms) = until_ms else { return Ok(stored) };
+        let lines = self
+            .catalog
+            .topics
+            .iter()
+            .filter_map(|(line_name, it)| Some((it.old_line.as_ref()?, line_name, it)));
+        let mut lines: Vec<_> =
+            lines.filter(|(line, ..)| line.topic == name.as_str() && line.cut.is_none()).collect();
+        lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
+        let mut taken = None;
+        for (line, line_name, listed) in lines {
+            if line.found_ms <= until_ms || stored.logs.iter().any(|log| !log.offsets.is_empty()) {
+                break;
+            }
+            stored = self.topic(&TopicName::new(line_name)?, listed)?;
+            stored.cut(Some(until_ms))?;
+            stored.rename(name);
+            stored.source_name = name.clone();
+            taken = Some(line_name);
+        }
+        warnings.extend(
+            taken.map(|line| format!("topic {name} was recreated after that time, so {line} is restored")),
+        );
+        Ok(stored)
+    }
+
+    fn topic(&self, name: &TopicName, listed: &lists::Topic) -> anyhow::Result<StoredTopic> {
+        let in_run = name_in(self.run, listed.id);
+        let log = |number| match self.choice.run {
+            Some(_) => self.log_of_run(name, listed.id, number),
+            None => self.whole_log(&TopicPartition::new(name.clone(), number), listed.id, in_run),
+        };
+        let logs = (0..listed.partitions).map(log).collect::<anyhow::Result<Vec<_>>>()?;
+        let gap = |it: &lists::Gap| Gap {
+            topic: name.clone(),
+            partition: it.partition,
+            from: it.start,
+            to: it.end,
+        };
+        let mut stored = StoredTopic {
+            topic: Topic {
+                name: name.clone(),
+                id: Some(listed.id),
+                replication_factor: listed.replication_factor,
+                partitions: Vec::new(),
+                leader_epochs: vec![self.catalog.leader_epoch; logs.len()],
+                settings: Some(listed.settings.clone()),
+                inherited_settings: BTreeMap::new(),
+            },
+            source_name: name.clone(),
+            logs,
+            groups: self.groups_in(listed, in_run)?,
+            gaps: listed.gaps.iter().map(gap).collect(),
+        };
+        stored.rename(name);
+        Ok(stored)
+    }
+
+    fn groups_in(&self, listed: &lists::Topic, in_run: Option<&str>) -> anyhow::Result<Vec<Group>> {
+        if let Some(groups) = in_run.and_then(|name| self.groups.get(&TopicName::new(name).ok()?)) {
+            return Ok(groups.clone());
+        }
+        let Some(line) = listed.old_line.as_ref().filter(|line| line.cut.is_none()) else {
+            return Ok(Vec::new());
+        };
+        let run = self.backup.run(line.last_run)?.filter(|run| name_in(run, listed.id) == Some(&line.topic));
+        let name = TopicName::new(&line.topic)?;
+        Ok(run.and_then(|run| groups_of(&run).remove(&name)).unwrap_or_default())
+    }
+
+    fn reader(&self, partition: &TopicPartition) -> anyhow::Result<LogReader> {
+        self.directory.log(partition)?.ok_or_else(|| {
+            let (dir, unknown) =
+                (self.directory.path().join(partition.to_string()), Offset::ZERO..Offset::ZERO);
+            StorageError::from(Damage::new(DamageKind::Missing, &dir, unknown, "the directory is missing"))
+                .into()
+        })
+    }
+
+    /// Includes what a run that was killed has copied. The last list says what has to be there at least.
+    fn whole_log(
+        &self,
+        partition: &TopicPartition,
+        id: Uuid,
+        in_run: Option<&str>,
+    ) -> anyhow::Result<StoredLog> {
+        let pieces =
+            in_run.map(|name| self.backup.pieces(self.run, name, partition.partition)).unwrap_or_default();
+        let listed = pieces.first().map(|piece| piece.offsets.clone()).filter(|offsets| !offsets.is_empty());
+        let reader = match self.reader(partition) {
+            Err(_) if listed.is_none() => {
+                return Ok(StoredLog::new(id, Vec::new(), Offset::ZERO..Offset::ZERO));
+            }
+            reader => reader?,
+        };
+        let (start, end) = (reader.log_start_offset()?, reader.log_end_offset()?);
+        let offsets = listed.map_or(start..end, |listed| Offset(listed.start)..end.max(Offset(listed.end)));
+        Ok(StoredLog::whole(id, reader, offsets))
+    }
+
+    fn log_of_run(&self, name: &TopicName, id: Uuid, number: i32) -> anyhow::Result<StoredLog> {
+        let listed = self.run.offsets_of(name.as_str(), number).unwrap_or_default();
+        let mut pieces = Vec::new();
+        for piece in self.backup.pieces(self.run, name.as_str(), number) {
+            let partition =
+                piece.dir.file_name().and_then(|name| TopicPartition::from_dir_name(name.to_str()?));
+            let partition = partition.with_context(|| format!("{} is no partition", piece.dir.display()))?;
+            let offsets = Offset(piece.offsets.start)..Offset(piece.offsets.end);
+            pieces.push(Piece { reader: self.reader(&partition)?, offsets });
+        }
+        // Later runs may have deleted the oldest records, as they were told to.
+        let now = name_in(self.last_run, id).and_then(|name| self.last_run.offsets_of(name, number));
+        let start = match pieces.first() {
+            Some(first) => {
+                now.map_or(listed.start, |now| now.start.min(first.offsets.end.0)).max(first.offsets.start.0)
+            }
+            None => listed.end,
+        };
+        Ok(StoredLog::new(id, pieces, Offset(start.min(listed.end))..Offset(listed.end)))
+    }
+}

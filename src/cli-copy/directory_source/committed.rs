@@ -1,0 +1,147 @@
+//! The committed records of a stored log, numbered from 0, and the numbers that offsets correspond to.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_record::{Batch, Codec, DecompressionLimits, OwnedRecords, Record};
+use klamm_types::{Offset, ProducerId};
+
+use super::log::{Batches, ReadError, StoredLog};
+use super::transactions::Outcomes;
+
+#[derive(Debug)]
+pub struct CommittedRecords {
+    batches: Batches,
+    outcomes: Outcomes,
+    /// The rest of the current batch, and its base offset.
+    records: Option<(OwnedRecords, Offset)>,
+    codec: Codec,
+    peeked: Option<Record>,
+    /// The number of the next record.
+    count: i64,
+    read_bytes: u64,
+    wanted: BTreeSet<Offset>,
+    numbers: BTreeMap<Offset, i64>,
+}
+
+/// What is known after the last record.
+#[derive(Debug, Default)]
+pub struct Totals {
+    /// For each wanted offset, the number of committed records before it.
+    pub numbers: BTreeMap<Offset, i64>,
+    /// The producers and first offsets of the transactions that are open at the end, whose records were skipped.
+    pub open: Vec<(ProducerId, Offset)>,
+}
+
+impl CommittedRecords {
+    pub fn new(log: &StoredLog, wanted: BTreeSet<Offset>) -> Self {
+        Self {
+            batches: log.read_from(log.offsets.start),
+            outcomes: Outcomes::default(),
+            records: None,
+            codec: Codec::None,
+            peeked: None,
+            count: 0,
+            read_bytes: 0,
+            wanted,
+            numbers: BTreeMap::new(),
+        }
+    }
+
+    /// The number of the next record.
+    pub fn count(&self) -> i64 {
+        self.count
+    }
+
+    /// The codec of the batch that was read last.
+    pub fn codec(&self) -> Codec {
+        self.codec
+    }
+
+    /// The size of the batches that were read since the last call.
+    pub fn take_read_bytes(&mut self) -> u64 {
+        std::mem::take(&mut self.read_bytes)
+    }
+
+    pub fn peek(&mut self) -> Result<Option<&Record>, ReadError> {
+        while !self.peek_in_batch()? {
+            let Some(batch) = self.next_committed_batch()? else { break };
+            self.enter(&batch)?;
+        }
+        Ok(self.peeked.as_ref())
+    }
+
+    /// Consumes the record that [`Self::peek`] has returned.
+    pub fn advance(&mut self) {
+        if let Some(record) = self.peeked.take() {
+            self.number_wanted(record.offset);
+            self.count += 1;
+        }
+    }
+
+    /// Advances to the record with `number`, or to the end. Whole batches are skipped without decompressing them.
+    pub fn skip_to(&mut self, number: i64) -> Result<(), ReadError> {
+        while self.count < number {
+            if self.peek_in_batch()? {
+                self.advance();
+                continue;
+            }
+            let Some(batch) = self.next_committed_batch()? else { break };
+            let (header, records) = (batch.header, i64::from(batch.header.record_count));
+            let is_whole = header.base_offset >= self.batches.log().offsets.start
+                && self.count + records <= number
+                && self.wanted.first().is_none_or(|wanted| *wanted > header.last_offset());
+            match is_whole {
+                true => self.count += records,
+                false => self.enter(&batch)?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Call when [`Self::peek`] has returned `None`.
+    pub fn totals(mut self) -> Totals {
+        self.number_wanted(Offset(i64::MAX));
+        Totals { open: self.outcomes.open(), numbers: self.numbers }
+    }
+
+    fn number_wanted(&mut self, up_to: Offset) {
+        while let Some(wanted) = self.wanted.first().copied().filter(|wanted| *wanted <= up_to) {
+            self.wanted.remove(&wanted);
+            self.numbers.insert(wanted, self.count);
+        }
+    }
+
+    /// Whether the current batch has another record.
+    fn peek_in_batch(&mut self) -> Result<bool, ReadError> {
+        let log = self.batches.log();
+        while self.peeked.is_none() {
+            let Some((records, base_offset)) = &mut self.records else { break };
+            match records.next().transpose().map_err(|why| log.batch_error(*base_offset, why))? {
+                Some(record) => self.peeked = Some(record).filter(|it| it.offset >= log.offsets.start),
+                None => self.records = None,
+            }
+        }
+        Ok(self.peeked.is_some())
+    }
+
+    fn enter(&mut self, batch: &Batch) -> Result<(), ReadError> {
+        let (log, offset) = (self.batches.log(), batch.header.base_offset);
+        let error = |why| log.batch_error(offset, why);
+        self.codec = batch.header.codec().map_err(error)?;
+        self.records = Some((batch.records(&DecompressionLimits::default()).map_err(error)?, offset));
+        Ok(())
+    }
+
+    fn next_committed_batch(&mut self) -> Result<Option<Batch>, ReadError> {
+        while let Some(batch) = self.batches.next_batch()? {
+            self.read_bytes += batch.bytes.len() as u64;
+            let header = &batch.header;
+            if header.is_control() {
+                self.outcomes.pass_marker(header);
+            } else if !header.is_transactional() || self.outcomes.is_committed(self.batches.log(), header)? {
+                return Ok(Some(batch));
+            }
+        }
+        Ok(None)
+    }
+}

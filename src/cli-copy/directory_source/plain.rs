@@ -1,0 +1,135 @@
+//! The topics and groups of a broker's log directory, according to its metadata log and its coordinators' topics.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, anyhow};
+use klamm_cli_base::backup::Backup;
+use klamm_cli_base::directory::Directory;
+use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
+use klamm_cli_base::topics::TopicView;
+use klamm_metadata::{ConfigResource, Image};
+use klamm_storage::RealDisk;
+use klamm_storage::reader::DirectoryReader;
+use klamm_types::{TopicName, TopicPartition, Uuid};
+
+use super::log::StoredLog;
+use super::{Choice, Contents, StoredTopic, groups_by_topic};
+use crate::copier::{Acl, Group, GroupKind, GroupOffset, Quota, Topic};
+
+/// `backup` is given if the directory was one before a broker served it.
+pub(super) fn read(
+    directory: Directory,
+    backup: Option<&Backup>,
+    choice: Choice<'_>,
+) -> anyhow::Result<Contents> {
+    // Groups are read first, so that none is ahead of its partition if a broker is running.
+    let stored = StoredGroups::read(directory)?;
+    let mut groups = groups_by_topic(stored.groups.iter().map(|(name, group)| group_of(name, group)));
+    let directory = &*stored.directory;
+    let meta = DirectoryReader::open(RealDisk::new(), directory.path())?.meta_properties()?;
+    let mut contents = Contents { cluster_id: meta.and_then(|meta| meta.cluster_id), ..Contents::default() };
+    match directory.image() {
+        Some(image) => add_access(&mut contents, image),
+        None => contents.warnings.push(
+            "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
+        ),
+    }
+    if directory.image().is_some_and(|image| image.brokers().iter().count() > 1) {
+        let warning = "the directory is one of several brokers': it has only the groups whose offsets it replicates, and \
+            records up to its last checkpoint of the high watermarks";
+        contents.warnings.push(warning.to_owned());
+    }
+    for view in directory.topics()? {
+        let name = TopicName::new(&view.topic)?;
+        let listed = backup.and_then(|backup| backup.catalog.topics.get(&view.topic));
+        let is_old_line = listed.is_some_and(|listed| listed.old_line.is_some());
+        if choice.selection.includes(&name) && (!is_old_line || choice.is_named(&name)) {
+            let mut topic = topic_of(directory, &name, &view)?;
+            topic.groups = groups.remove(&name).unwrap_or_default();
+            topic.topic.replication_factor =
+                listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
+            topic.cut(choice.until_ms_of(&name))?;
+            if directory.image().is_some_and(|image| image.is_tiered(name.as_str())) {
+                contents.warnings.push(format!(
+                    "the records of topic {name} that are only in remote storage are left out"
+                ));
+            }
+            contents.topics.push(topic);
+        }
+    }
+    Ok(contents)
+}
+
+fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow::Result<StoredTopic> {
+    let id: Option<Uuid> = view.id.as_deref().map(str::parse).transpose()?;
+    let count = view.partitions.last().map_or(0, |last| last.partition + 1);
+    let log = |number| {
+        let partition = TopicPartition::new(name.clone(), number);
+        let reader = directory.log(&partition)?.ok_or_else(|| {
+            let dir = directory.path().display();
+            anyhow!("{dir} does not have {partition}; restore from a backup of the cluster, or use '--exclude {name}'")
+        })?;
+        let end = directory.end_offset(&partition, &reader).with_context(|| partition.to_string())?;
+        let offsets = reader.log_start_offset()?..end;
+        Ok(StoredLog::whole(id.unwrap_or_default(), reader, offsets))
+    };
+    let settings = directory.image().map(|image| image.configs(&ConfigResource::topic(name.as_str())));
+    Ok(StoredTopic {
+        topic: Topic {
+            name: name.clone(),
+            id,
+            replication_factor: i16::try_from(view.replication_factor())?,
+            partitions: Vec::new(),
+            leader_epochs: view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect(),
+            settings: settings
+                .map(|all| all.iter().map(|(key, value)| (key.clone(), value.clone())).collect()),
+            inherited_settings: BTreeMap::new(),
+        },
+        source_name: name.clone(),
+        logs: (0..count).map(log).collect::<anyhow::Result<_>>()?,
+        groups: Vec::new(),
+        gaps: Vec::new(),
+    })
+}
+
+fn group_of(name: &str, stored: &StoredGroup) -> Group {
+    let offset = |partition: &TopicPartition, offset| GroupOffset {
+        topic: partition.topic.clone(),
+        partition: partition.partition,
+        offset,
+        leader_epoch: None,
+        metadata: String::new(),
+    };
+    let committed = stored.offsets.iter().map(|(partition, committed)| GroupOffset {
+        leader_epoch: Some(committed.leader_epoch).filter(|epoch| *epoch >= 0),
+        metadata: committed.metadata.clone(),
+        ..offset(partition, committed.offset)
+    });
+    let starts = stored.share_offsets.iter().filter_map(|(at, it)| Some(offset(at, it.ok()?.start?)));
+    let kind = if stored.share_offsets.is_empty() { GroupKind::Consumer } else { GroupKind::Share };
+    Group {
+        name: name.to_owned(),
+        kind,
+        offsets: committed.chain(starts).collect(),
+        settings: BTreeMap::new(),
+    }
+}
+
+fn add_access(contents: &mut Contents, image: &Image) {
+    contents.acls.extend(image.acls().iter().map(|(_, acl)| Acl {
+        resource_type: acl.resource_type.id(),
+        resource_name: acl.resource_name.to_owned(),
+        pattern_type: acl.pattern_type.id(),
+        principal: acl.principal.to_owned(),
+        host: acl.host.to_owned(),
+        operation: acl.operation.id(),
+        permission_type: acl.permission.id(),
+    }));
+    let quotas = image.client_quotas().iter();
+    contents.quotas.extend(
+        quotas.map(|(entity, values)| Quota {
+            entity: entity.iter().cloned().collect(),
+            values: values.clone(),
+        }),
+    );
+}

@@ -1,0 +1,111 @@
+//! What an unfinished restore needs to continue, kept in the target as the offsets of the group `klamm-restore-TOPIC`.
+//! The group is deleted when the restore of the topic has finished.
+
+use std::collections::BTreeMap;
+
+use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_record::ProducerState;
+use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use serde::{Deserialize, Serialize};
+
+use crate::cluster_target::settings::Changes;
+
+/// One partition's entry, stored as the metadata of its offset.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    /// Identifies the stored log and its offsets.
+    pub(super) source: String,
+    /// The target's offset of the first restored record.
+    pub(super) base: i64,
+    pub(super) producer: Producer,
+    /// The target's offset of the record with sequence number 0.
+    pub(super) sequence_base: i64,
+    /// The values that the suspended settings get in the end.
+    pub(super) settings: Changes,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Producer {
+    id: i64,
+    epoch: i16,
+}
+
+impl Producer {
+    pub(super) async fn new(cluster: &Cluster) -> Result<Self, ClientError> {
+        let request = InitProducerIdRequest {
+            transactional_id: None,
+            transaction_timeout_ms: i32::MAX,
+            producer_id: -1,
+            producer_epoch: -1,
+            ..Default::default()
+        };
+        let attempt = || async {
+            let response = cluster.any(&request).await?;
+            BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
+            Ok(Self { id: response.producer_id, epoch: response.producer_epoch })
+        };
+        cluster.retrying(attempt).await
+    }
+}
+
+impl Entry {
+    /// The producer fields of the batch that belongs at `offset`.
+    pub(super) fn producer_at(&self, offset: i64) -> ProducerState {
+        ProducerState {
+            id: ProducerId(self.producer.id),
+            epoch: ProducerEpoch(self.producer.epoch),
+            // Sequence numbers wrap around.
+            base_sequence: ((offset - self.sequence_base) & i64::from(i32::MAX)) as i32,
+            is_transactional: false,
+        }
+    }
+}
+
+pub(super) fn group_of(topic: &TopicName) -> String {
+    format!("klamm-restore-{topic}")
+}
+
+#[derive(Clone)]
+pub(super) struct Ledger {
+    group: Group,
+    topic: TopicName,
+}
+
+impl Ledger {
+    pub(super) fn new(cluster: &Cluster, topic: &TopicName) -> Self {
+        Self { group: Group::new(cluster, &group_of(topic)), topic: topic.clone() }
+    }
+
+    pub(super) async fn read(&self) -> Result<BTreeMap<i32, Entry>, ClientError> {
+        let offsets = match self.group.committed(None, false).await {
+            Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
+            offsets => offsets?,
+        };
+        let own = offsets.into_iter().filter(|(partition, _)| partition.topic == self.topic);
+        Ok(own
+            .filter_map(|(at, it)| Some((at.partition, serde_json::from_str(&it.ok()?.metadata).ok()?)))
+            .collect())
+    }
+
+    pub(super) async fn write(&self, entries: &BTreeMap<i32, Entry>) -> Result<(), ClientError> {
+        let offset = |(partition, entry): (&i32, &Entry)| {
+            let metadata = serde_json::json!(entry).to_string();
+            let committed = Committed { offset: entry.base, leader_epoch: -1, metadata };
+            (TopicPartition::new(self.topic.clone(), *partition), committed)
+        };
+        let offsets = entries.iter().map(offset).collect();
+        let attempt = || async {
+            let codes =
+                self.group.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?;
+            let about = || format!("group {}", self.group.id());
+            Ok(codes.values().try_for_each(|code| BrokerError::check(code.code(), about, None))?)
+        };
+        self.group.cluster().retrying(attempt).await
+    }
+
+    pub(super) async fn delete(&self) -> anyhow::Result<()> {
+        klamm_cli_base::groups::delete_group(self.group.cluster(), self.group.id()).await
+    }
+}

@@ -1,0 +1,305 @@
+//! Any Kafka cluster as the target of a restore. The committed records are produced in order, without transactions, so
+//! the n-th of a partition is n offsets after the first. That translates the offsets of groups, also in a resumed run.
+
+mod comparison;
+mod ledger;
+mod meter;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use anyhow::Context as _;
+use comparison::{Holding, compare};
+use klamm_cli_base::denial;
+use klamm_cli_base::groups::requests::concurrently;
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
+use ledger::{Entry, Ledger, Producer};
+pub use meter::Meter;
+use tokio::sync::Semaphore;
+use writer::Writer;
+
+use crate::cluster_target::settings::{self, Changes, Described, Settings};
+use crate::copier::{Group, Omission};
+use crate::directory_source::{CommittedRecords, StoredLog, StoredTopic, Totals};
+
+const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
+const UNLIMITED_MS: &str = "9223372036854775807";
+/// Until a topic is complete, nothing may delete, reject or restamp its records.
+const SUSPENDED: [(&str, &str); 7] = [
+    ("cleanup.policy", "delete"),
+    ("message.timestamp.after.max.ms", UNLIMITED_MS),
+    ("message.timestamp.before.max.ms", UNLIMITED_MS),
+    ("message.timestamp.difference.max.ms", UNLIMITED_MS),
+    ("message.timestamp.type", "CreateTime"),
+    ("retention.bytes", "-1"),
+    ("retention.ms", "-1"),
+];
+const BATCH_BYTES_MAX: i64 = 768 << 10;
+/// Each holds a few batches in memory.
+const PARTITIONS_AT_A_TIME: usize = 8;
+const CREATE_TIMEOUT_MS: i32 = 30_000;
+
+/// What a target topic holds, compared with the stored one. The default is a topic that does not exist.
+#[derive(Debug, Clone, Default)]
+pub struct Inspection {
+    /// By partition.
+    holdings: Vec<Holding>,
+    entries: BTreeMap<i32, Entry>,
+    is_empty: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Standing {
+    Empty,
+    Unfinished,
+    Finished,
+    /// The first partition with other records, and their offset if it is known.
+    Other(i32, Option<i64>),
+}
+
+#[derive(Clone)]
+pub struct ProducingTarget {
+    cluster: Cluster,
+    turns: Arc<Semaphore>,
+}
+
+/// A topic whose records are all in the target.
+#[derive(Debug, Default)]
+pub struct Produced {
+    /// With the target's offsets.
+    pub groups: Vec<Group>,
+    /// The partitions, producers and first offsets of the transactions that had not ended, and were left out.
+    pub open: Vec<(i32, ProducerId, Offset)>,
+    pub omissions: Vec<Omission>,
+    /// The values of the suspended settings from now on.
+    settings: Changes,
+}
+
+impl Inspection {
+    pub fn standing(&self) -> Standing {
+        let holdings = || (0..).zip(&self.holdings);
+        if let Some((number, holding)) = holdings().find(|(_, it)| it.other_at.is_some()) {
+            return Standing::Other(number, holding.other_at);
+        }
+        let is_complete = self.holdings.iter().all(|it| it.is_complete);
+        let is_recognized = self.holdings.iter().any(|it| it.equal > 0) || !self.entries.is_empty();
+        match holdings().find(|(_, it)| it.has_later) {
+            Some((number, _)) if !is_complete || !is_recognized => Standing::Other(number, None),
+            _ if !self.entries.is_empty() => Standing::Unfinished,
+            _ if self.is_empty => Standing::Empty,
+            _ if is_complete => Standing::Finished,
+            _ => Standing::Unfinished,
+        }
+    }
+
+    /// A topic's own settings as they are when none is suspended.
+    pub fn unsuspended(&self, mut own: Settings) -> Settings {
+        for (key, value) in self.entries.values().take(1).flat_map(|entry| &entry.settings) {
+            own.remove(key);
+            own.extend(value.clone().map(|value| (key.clone(), value)));
+        }
+        own
+    }
+}
+
+impl ProducingTarget {
+    pub fn new(cluster: &Cluster) -> Self {
+        Self { cluster: cluster.clone(), turns: Arc::new(Semaphore::new(PARTITIONS_AT_A_TIME)) }
+    }
+
+    /// `offsets` are those of the target's partitions.
+    pub async fn inspect(&self, stored: &StoredTopic, offsets: &[Range<i64>]) -> anyhow::Result<Inspection> {
+        let entries = Ledger::new(&self.cluster, stored.name()).read().await;
+        let mut entries = entries.map_err(|error| self.explain_ledger(error, stored.name()))?;
+        // Entries can outlast a deleted topic for a while.
+        entries.retain(|number, entry| {
+            let offsets = usize::try_from(*number).ok().and_then(|at| offsets.get(at));
+            offsets.is_some_and(|offsets| entry.sequence_base <= offsets.end)
+        });
+        let is_empty = offsets.iter().all(Range::is_empty);
+        let mut holdings = Vec::new();
+        for ((partition, log), offsets) in stored.partitions().zip(offsets) {
+            let entry = entries.get(&partition.partition);
+            holdings.push(match entry {
+                None if is_empty => Holding { base: offsets.end, end: offsets.end, ..Holding::default() },
+                _ => {
+                    let _turn = self.turns.acquire().await?;
+                    compare((&self.cluster, &partition), offsets.clone(), log, entry).await?
+                }
+            });
+        }
+        Ok(Inspection { holdings, entries, is_empty })
+    }
+
+    fn explain_ledger(&self, error: ClientError, topic: &TopicName) -> anyhow::Error {
+        let group = format!("group:{}", ledger::group_of(topic));
+        denial::explain(error, self.cluster.options(), "read,delete", &group)
+    }
+
+    /// Creates a topic without settings, of which the target may reject some.
+    pub async fn create(
+        &self,
+        stored: &StoredTopic,
+        replication_factor: i16,
+        validate_only: bool,
+    ) -> Result<(), ClientError> {
+        let topic = CreatableTopic {
+            name: stored.name().as_str().into(),
+            num_partitions: i32::try_from(stored.logs.len()).unwrap_or(i32::MAX),
+            replication_factor,
+            ..Default::default()
+        };
+        let timeout_ms = CREATE_TIMEOUT_MS;
+        let request =
+            CreateTopicsRequest { topics: vec![topic], timeout_ms, validate_only, ..Default::default() };
+        for result in self.cluster.change_topics(|_| request.clone()).await?.topics {
+            // The request is repeated if its response is lost. Records of others would show in the offsets.
+            if result.error_code != ErrorCode::TopicAlreadyExists.code() {
+                BrokerError::check(result.error_code, String::new, result.error_message.as_deref())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes what the topic lacks. `wanted` are all the settings that it is to have in the end.
+    pub async fn produce(
+        &self,
+        stored: &StoredTopic,
+        (inspection, wanted): (&Inspection, &Settings),
+        meter: &Arc<Meter>,
+    ) -> anyhow::Result<Produced> {
+        let (cluster, resource) = (&self.cluster, settings::topic(stored.name().as_str()));
+        let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
+        let last_settings: Changes =
+            suspended.map(|key| (key.to_owned(), wanted.get(key).cloned())).collect();
+        let ledger = Ledger::new(cluster, stored.name());
+        let entries = self.entries(stored, inspection, &last_settings).await?;
+        ledger.write(&entries).await.map_err(|error| self.explain_ledger(error, stored.name()))?;
+
+        let present = settings::describe(cluster, resource).await?;
+        let changes = present.lacking(while_restoring(wanted, &present));
+        let omissions = settings::change(cluster, resource, &changes).await?;
+        if omissions.is_empty() {
+            settings::await_changes(cluster, resource, &changes).await;
+        }
+        let present = settings::describe(cluster, resource).await?;
+        let limits =
+            [present.number(MAX_MESSAGE_BYTES), present.number("segment.bytes"), meter.batch_bytes_max()];
+        let batch_bytes_max = usize::try_from(limits.into_iter().flatten().fold(BATCH_BYTES_MAX, i64::min))?;
+
+        let writers =
+            stored.partitions().zip(entries.values()).enumerate().map(|(at, ((partition, log), entry))| {
+                Writer {
+                    cluster: cluster.clone(),
+                    wanted: group_offsets(stored, &partition),
+                    partition,
+                    log: log.clone(),
+                    ledger: ledger.clone(),
+                    entry: entry.clone(),
+                    end: inspection.holdings.get(at).map_or(0, |holding| holding.end),
+                    batch_bytes_max,
+                    meter: Arc::clone(meter),
+                }
+            });
+        let totals = concurrently(writers.collect::<Vec<_>>(), |writer| {
+            let (turns, partition) = (Arc::clone(&self.turns), writer.partition.clone());
+            async move {
+                let _turn = turns.acquire().await?;
+                writer.run().await.with_context(|| format!("partition {}", partition.partition))
+            }
+        });
+        let totals = totals.await.into_iter().collect::<anyhow::Result<Vec<Totals>>>()?;
+        Ok(Produced { omissions, settings: last_settings, ..translated(stored, inspection, &totals) })
+    }
+
+    /// Keeps the producer of an earlier run, whose last request may still arrive.
+    async fn entries(
+        &self,
+        stored: &StoredTopic,
+        inspection: &Inspection,
+        settings: &Changes,
+    ) -> Result<BTreeMap<i32, Entry>, ClientError> {
+        let producer = match inspection.entries.values().next() {
+            Some(earlier) if inspection.entries.len() == stored.logs.len() => earlier.producer,
+            _ => Producer::new(&self.cluster).await?,
+        };
+        let entry = |(at, (number, log)): (usize, (i32, &StoredLog))| {
+            let Holding { base, end, .. } = inspection.holdings.get(at).cloned().unwrap_or_default();
+            let earlier = inspection.entries.get(&number);
+            let (producer, sequence_base) =
+                earlier.map_or((producer, end), |it| (it.producer, it.sequence_base));
+            (
+                number,
+                Entry { source: log.identity(), base, producer, sequence_base, settings: settings.clone() },
+            )
+        };
+        Ok((0..).zip(&stored.logs).enumerate().map(entry).collect())
+    }
+
+    /// The groups of a finished topic, with the target's offsets.
+    pub fn translate(stored: &StoredTopic, inspection: &Inspection) -> anyhow::Result<Vec<Group>> {
+        let totals = stored.partitions().map(|(partition, log)| {
+            let wanted = group_offsets(stored, &partition);
+            if wanted.is_empty() {
+                return Ok(Totals::default());
+            }
+            let mut records = CommittedRecords::new(log, wanted);
+            records.skip_to(i64::MAX)?;
+            Ok(records.totals())
+        });
+        Ok(translated(stored, inspection, &totals.collect::<anyhow::Result<Vec<_>>>()?).groups)
+    }
+
+    /// Gives the topic its own settings, and marks it as finished. Returns the settings that the target rejects.
+    pub async fn finish(&self, topic: &TopicName, produced: &Produced) -> anyhow::Result<Vec<Omission>> {
+        let resource = settings::topic(topic.as_str());
+        let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
+        let omissions = settings::change(&self.cluster, resource, &changes).await?;
+        if omissions.is_empty() {
+            settings::await_changes(&self.cluster, resource, &changes).await;
+        }
+        Ledger::new(&self.cluster, topic).delete().await?;
+        Ok(omissions)
+    }
+}
+
+fn while_restoring(wanted: &Settings, present: &Described) -> Changes {
+    let mut changes: Changes = wanted.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
+    for (key, value) in SUSPENDED {
+        changes.remove(key);
+        if present.effective.get(key).is_some_and(|effective| effective != value) {
+            changes.insert(key.to_owned(), Some(value.to_owned()));
+        }
+    }
+    changes
+}
+
+fn group_offsets(stored: &StoredTopic, partition: &TopicPartition) -> BTreeSet<Offset> {
+    let offsets = stored.groups.iter().filter_map(|group| {
+        let at = group.offsets.binary_search_by_key(&partition.partition, |it| it.partition).ok()?;
+        group.offsets.get(at)
+    });
+    offsets.map(|it| Offset(it.offset)).collect()
+}
+
+fn translated(stored: &StoredTopic, inspection: &Inspection, totals: &[Totals]) -> Produced {
+    let mut groups = stored.groups.clone();
+    for group in &mut groups {
+        group.offsets.retain_mut(|it| {
+            let at = usize::try_from(it.partition).unwrap_or(usize::MAX);
+            let number = totals.get(at).and_then(|totals| totals.numbers.get(&Offset(it.offset)));
+            let base = inspection.holdings.get(at).map_or(0, |holding| holding.base);
+            // The source's epochs mean nothing in the target.
+            number.map(|number| (it.offset, it.leader_epoch) = (base + number, None)).is_some()
+        });
+    }
+    let open = (0..)
+        .zip(totals)
+        .flat_map(|(number, it)| it.open.iter().map(move |(id, first)| (number, *id, *first)));
+    Produced { groups, open: open.collect(), ..Produced::default() }
+}

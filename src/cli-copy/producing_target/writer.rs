@@ -1,0 +1,250 @@
+//! Produces the committed records of one partition, one batch at a time.
+//!
+//! A record's sequence number follows from the offset at which it belongs. The broker therefore takes a batch only at its
+//! place, whether it comes from this process or from one that was killed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use anyhow::{anyhow, bail};
+use bytes::Bytes;
+use klamm_cli_base::{denial, queries};
+use klamm_client::{BrokerError, Channel, ClientError, Cluster};
+use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::messages::produce_response::PartitionProduceResponse;
+use klamm_protocol::{ErrorCode, Records};
+use klamm_record::{BatchBuilder, Compression, Header, Record};
+use klamm_types::{Offset, TopicPartition};
+
+use super::comparison::compare;
+use super::ledger::{Entry, Ledger, Producer};
+use super::{MAX_MESSAGE_BYTES, Meter};
+use crate::cluster_target::settings;
+use crate::directory_source::{CommittedRecords, StoredLog, Totals};
+
+/// The last version of Produce that names topics.
+const PRODUCE_VERSION_MAX: i16 = 12;
+const ACKS_ALL: i16 = -1;
+/// How often a partition may turn out to end elsewhere than expected.
+const RESTARTS_MAX: u32 = 20;
+/// The most that the lengths of one header take.
+const HEADER_OVERHEAD_MAX: usize = 10;
+
+pub(super) struct Writer {
+    pub(super) cluster: Cluster,
+    pub(super) partition: TopicPartition,
+    pub(super) log: StoredLog,
+    /// The offsets of groups, to be translated.
+    pub(super) wanted: BTreeSet<Offset>,
+    pub(super) ledger: Ledger,
+    pub(super) entry: Entry,
+    /// The target's end offset.
+    pub(super) end: i64,
+    /// Uncompressed. A larger record has a batch of its own.
+    pub(super) batch_bytes_max: usize,
+    pub(super) meter: Arc<Meter>,
+}
+
+struct Built {
+    bytes: Bytes,
+    offsets: std::ops::Range<i64>,
+    uncompressed_bytes: usize,
+}
+
+enum Sent {
+    Written,
+    /// The log does not end where the batch belongs, as when a request of a killed run has arrived.
+    Misplaced,
+    /// Kafka before 2.5 accepts a producer that it has forgotten only at sequence number 0.
+    ProducerUnknown,
+}
+
+impl Writer {
+    pub(super) async fn run(mut self) -> anyhow::Result<Totals> {
+        for restarts in 1..=RESTARTS_MAX {
+            let sent = match self.write_rest().await? {
+                Ok(totals) => return Ok(totals),
+                Err(sent) => sent,
+            };
+            self.cluster.clock().wait(self.cluster.options().backoff.after(restarts)).await;
+            let offsets = self.offset_at(queries::EARLIEST).await?..self.offset_at(queries::LATEST).await?;
+            let holding =
+                compare((&self.cluster, &self.partition), offsets, &self.log, Some(&self.entry)).await?;
+            if let Some(offset) = holding.other_at {
+                return Err(other_producer(offset));
+            }
+            self.end = holding.end;
+            if matches!(sent, Sent::ProducerUnknown) {
+                (self.entry.producer, self.entry.sequence_base) =
+                    (Producer::new(&self.cluster).await?, self.end);
+                self.ledger.write(&BTreeMap::from([(self.partition.partition, self.entry.clone())])).await?;
+            }
+        }
+        bail!(
+            "the target keeps rejecting the sequence number at offset {}; is another restore running?",
+            self.end
+        )
+    }
+
+    /// Builds each batch while the previous one is on its way.
+    async fn write_rest(&self) -> anyhow::Result<Result<Totals, Sent>> {
+        let mut records = CommittedRecords::new(&self.log, self.wanted.clone());
+        let mut built: Option<Built> = None;
+        loop {
+            let (entry, end, bytes_max) = (self.entry.clone(), self.end, self.batch_bytes_max);
+            let building = tokio::task::spawn_blocking(move || {
+                let skipped = records.skip_to(end - entry.base).map_err(anyhow::Error::from);
+                (skipped.and_then(|()| build(&mut records, &entry, bytes_max)), records)
+            });
+            if let Some(batch) = built {
+                self.meter.admit(batch.bytes.len()).await;
+                match self.send(&batch).await? {
+                    Sent::Written => {
+                        self.meter.count_written(batch.offsets.end - batch.offsets.start, batch.bytes.len());
+                    }
+                    other => return Ok(Err(other)),
+                }
+            }
+            let next;
+            (next, records) = building.await?;
+            self.meter.count_read(records.take_read_bytes());
+            built = next?;
+            if built.is_none() {
+                return Ok(Ok(records.totals()));
+            }
+        }
+    }
+
+    async fn send(&self, batch: &Built) -> anyhow::Result<Sent> {
+        let (clock, options) = (self.cluster.clock(), self.cluster.options());
+        let (deadline, mut failures) = (clock.elapsed() + options.api_timeout, 0);
+        loop {
+            let error = match self.attempt(batch, failures > 0).await {
+                Ok(Some(answer)) => return check_place(batch, &answer).map(|()| Sent::Written),
+                Ok(None) => return Ok(Sent::Written),
+                Err(error) => error,
+            };
+            match error.code() {
+                Some(ErrorCode::OutOfOrderSequenceNumber | ErrorCode::DuplicateSequenceNumber) => {
+                    return Ok(Sent::Misplaced);
+                }
+                Some(ErrorCode::UnknownProducerId) => return Ok(Sent::ProducerUnknown),
+                _ if clock.elapsed() >= deadline => return Err(error.into()),
+                Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
+                _ if error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_)) => {}
+                _ => {
+                    return Err(denial::explain(
+                        error,
+                        options,
+                        "write",
+                        &format!("topic:{}", self.partition.topic),
+                    ));
+                }
+            }
+            self.cluster.forget_topic(self.partition.topic.as_str());
+            failures += 1;
+            clock.wait(options.backoff.after(failures)).await;
+        }
+    }
+
+    /// `None` if an earlier attempt has written the batch. The broker cannot be relied on to notice that: it forgets a
+    /// producer by the timestamps of its records, which are old.
+    async fn attempt(
+        &self,
+        batch: &Built,
+        is_retry: bool,
+    ) -> Result<Option<PartitionProduceResponse>, ClientError> {
+        if is_retry && self.offset_at(queries::LATEST).await? == batch.offsets.end {
+            return Ok(None);
+        }
+        let timeout = self.cluster.options().request_timeout;
+        let data = PartitionProduceData {
+            index: self.partition.partition,
+            records: Some(Records::Inline(batch.bytes.clone())),
+            ..Default::default()
+        };
+        let name = self.partition.topic.as_str().into();
+        let request = ProduceRequest {
+            acks: ACKS_ALL,
+            timeout_ms: i32::try_from(timeout.as_millis() / 2).unwrap_or(i32::MAX),
+            topic_data: vec![TopicProduceData { name, partition_data: vec![data], ..Default::default() }],
+            ..Default::default()
+        };
+        let (leader, _) = self.cluster.leader_now(&self.partition).await?;
+        let connection = self.cluster.connection(leader, Channel::Produce).await?;
+        let version = connection.version_of::<ProduceRequest>(PRODUCE_VERSION_MAX)?;
+        let response = connection.start(&request, version, timeout)?.answer().await?;
+        let answer = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next();
+        let missing = ErrorCode::UnknownServerError.code();
+        let answer = answer.unwrap_or(PartitionProduceResponse { error_code: missing, ..Default::default() });
+        let about = || format!("offset {}", batch.offsets.start);
+        BrokerError::check(answer.error_code, about, answer.error_message.as_deref())?;
+        Ok(Some(answer))
+    }
+
+    async fn offset_at(&self, timestamp: i64) -> Result<i64, ClientError> {
+        let found =
+            queries::offsets_at(&self.cluster, std::slice::from_ref(&self.partition), timestamp, 0).await;
+        let found = found.into_values().next().transpose()?;
+        Ok(found.and_then(|found| found.offset).unwrap_or_default().0)
+    }
+
+    /// Raises the topic's limit until the restore ends. The broker may compress the batch less than it is.
+    async fn make_room(&self, batch: &Built) -> anyhow::Result<()> {
+        let resource = settings::topic(self.partition.topic.as_str());
+        let needed = i64::try_from(batch.uncompressed_bytes + batch.uncompressed_bytes / 4)?;
+        if settings::describe(&self.cluster, resource).await?.number(MAX_MESSAGE_BYTES) < Some(needed) {
+            let changes = BTreeMap::from([(MAX_MESSAGE_BYTES.to_owned(), Some(needed.to_string()))]);
+            settings::alter(&self.cluster, resource, changes.iter()).await.map_err(|error| {
+                anyhow!(
+                    "a record needs {MAX_MESSAGE_BYTES}={needed}, which the target does not accept: {error}"
+                )
+            })?;
+        }
+        Ok(())
+    }
+}
+
+fn other_producer(offset: i64) -> anyhow::Error {
+    anyhow!(
+        "another producer has written at offset {offset} of the target; stop it, delete the topic and restore again"
+    )
+}
+
+fn check_place(batch: &Built, answer: &PartitionProduceResponse) -> anyhow::Result<()> {
+    if answer.base_offset != batch.offsets.start {
+        return Err(other_producer(batch.offsets.start));
+    }
+    anyhow::ensure!(
+        answer.log_append_time_ms < 0,
+        "the target has replaced the timestamps from offset {} on; delete the topic, and restore again with \
+         '--config message.timestamp.type=CreateTime'",
+        batch.offsets.start
+    );
+    Ok(())
+}
+
+/// The next records, in the codec that the first of them had.
+fn build(records: &mut CommittedRecords, entry: &Entry, bytes_max: usize) -> anyhow::Result<Option<Built>> {
+    if records.peek()?.is_none() {
+        return Ok(None);
+    }
+    let first = entry.base + records.count();
+    let mut builder = BatchBuilder::new(Compression::new(records.codec())).by(entry.producer_at(first));
+    while let Some(record) = records.peek()? {
+        if !builder.is_empty() && builder.size_estimate() + size_max(record) > bytes_max {
+            break;
+        }
+        let headers = record.headers.iter().map(Header::as_ref);
+        builder.append(record.timestamp_ms, record.key.as_deref(), record.value.as_deref(), headers);
+        records.advance();
+    }
+    let (offsets, uncompressed_bytes) = (first..entry.base + records.count(), builder.size_estimate());
+    Ok(Some(Built { bytes: builder.build_with(Vec::new())?.into(), offsets, uncompressed_bytes }))
+}
+
+fn size_max(record: &Record) -> usize {
+    let header = |it: &Header| HEADER_OVERHEAD_MAX + it.key.len() + it.value.as_ref().map_or(0, Bytes::len);
+    BatchBuilder::record_size_max(record.key.as_deref(), record.value.as_deref())
+        + record.headers.iter().map(header).sum::<usize>()
+}

@@ -1,0 +1,251 @@
+//! Carries out a plan: records first, then groups, ACLs and quotas, and last the step that marks a topic as finished.
+//! Whatever a kill interrupts is therefore done by the next run.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::groups::requests::concurrently;
+use klamm_cli_base::output::Output;
+use klamm_client::mirror::Mirrors;
+use klamm_types::{TopicName, Uuid};
+use serde::Serialize;
+
+use super::Args;
+use super::plan::{Action, Plan, Step};
+use crate::cluster_target::ClusterTarget;
+use crate::cluster_target::access::Access;
+use crate::cluster_target::groups::{self, Existing};
+use crate::copier::{self, Group, Omission, Options};
+use crate::directory_source::{self, DirectorySource, StoredTopic, merged_groups};
+use crate::producing_target::{Meter, Produced, ProducingTarget};
+
+#[derive(Debug, Default)]
+pub(super) struct Outcome {
+    pub(super) records: u64,
+    pub(super) bytes: u64,
+    /// The topics that this run has finished, with the transactions that were open at their ends.
+    pub(super) finished: BTreeMap<TopicName, Vec<OpenTransaction>>,
+    pub(super) errors: BTreeMap<TopicName, String>,
+    pub(super) omissions: Vec<Omission>,
+    is_damaged: bool,
+    is_interrupted: bool,
+}
+
+#[derive(Debug, Clone, Copy, Serialize)]
+pub(super) struct OpenTransaction {
+    pub(super) partition: i32,
+    pub(super) producer_id: i64,
+    /// In the backup.
+    pub(super) first_offset: i64,
+}
+
+impl Outcome {
+    pub(super) fn exit(&self) -> Exit {
+        match self {
+            Self { is_damaged: true, .. } => Exit::Damage,
+            Self { is_interrupted: true, .. } => Exit::Interrupted,
+            _ => Exit::failed_if(!self.errors.is_empty() || self.omissions.iter().any(|it| it.is_failure)),
+        }
+    }
+}
+
+struct Execution<'a> {
+    args: &'a Args,
+    plan: &'a Plan,
+    output: &'a mut Output,
+    outcome: Outcome,
+}
+
+pub(super) async fn execute(args: &Args, plan: &Plan, output: &mut Output) -> anyhow::Result<Outcome> {
+    let mut execution = Execution { args, plan, output, outcome: Outcome::default() };
+    match plan.obstacle {
+        None => execution.restore_verbatim().await?,
+        Some(_) => execution.restore_by_producing().await?,
+    }
+    Ok(execution.outcome)
+}
+
+impl<'a> Execution<'a> {
+    fn steps(&self, is_wanted: impl Fn(Action) -> bool) -> Vec<&'a Step> {
+        self.plan.steps.iter().filter(|step| is_wanted(step.action)).collect()
+    }
+
+    fn fail(&mut self, topic: &TopicName, error: &anyhow::Error) {
+        let message = in_one_line(error);
+        self.output.error(format_args!("topic {topic}: {message}"));
+        self.outcome.is_damaged |= directory_source::is_damage(error);
+        self.outcome.errors.insert(topic.clone(), message);
+    }
+
+    fn omit(&mut self, omissions: Vec<Omission>) {
+        for omission in omissions {
+            match omission.is_failure {
+                true => self.output.error(&omission),
+                false => self.output.warn(&omission),
+            }
+            self.outcome.omissions.push(omission);
+        }
+    }
+
+    /// In topics that an earlier run has finished, a group gets only the offsets that it lacks.
+    async fn store_groups_and_access(
+        &mut self,
+        written: Vec<Group>,
+        finished: Vec<Group>,
+    ) -> anyhow::Result<()> {
+        let cluster = &self.plan.cluster;
+        for (groups, existing) in [(written, Existing::Advance), (finished, Existing::Keep)] {
+            let omissions = groups::commit(cluster, merged_groups(groups), existing).await;
+            self.omit(omissions);
+        }
+        let omissions = self.plan.access.apply(cluster, &Access::default()).await?;
+        self.omit(omissions);
+        Ok(())
+    }
+
+    async fn restore_verbatim(&mut self) -> anyhow::Result<()> {
+        let copied = self.copy().await?;
+        if self.outcome.is_interrupted {
+            return Ok(());
+        }
+        let written = copied.iter().flat_map(|(stored, _)| stored.groups.clone()).collect();
+        let finished = self.steps(|action| matches!(action, Action::None | Action::Promote));
+        self.store_groups_and_access(
+            written,
+            finished.iter().flat_map(|it| it.stored.groups.clone()).collect(),
+        )
+        .await?;
+
+        let stopping = self.steps(|action| action == Action::Promote);
+        let topics =
+            copied.into_iter().chain(stopping.into_iter().map(|step| (&*step.stored, step.present_id())));
+        let topics: Vec<(TopicName, Uuid)> = topics.map(|(stored, id)| (stored.name().clone(), id)).collect();
+        let promotions = concurrently(topics, |(name, id)| {
+            let mirrors = Mirrors::new(self.plan.cluster.clone());
+            async move { (mirrors.promote(&name, id).await, name) }
+        });
+        for (promoted, name) in promotions.await {
+            match promoted {
+                Ok(promoted) => {
+                    let aborted = promoted.aborted.iter().map(|it| OpenTransaction {
+                        partition: it.partition,
+                        producer_id: it.producer_id.0,
+                        first_offset: it.first_offset.0,
+                    });
+                    self.outcome.finished.insert(name, aborted.collect());
+                }
+                Err(error) => self.fail(&name, &error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the topics that are complete, with their IDs in the target.
+    async fn copy(&mut self) -> anyhow::Result<Vec<(&'a StoredTopic, Uuid)>> {
+        let cluster = &self.plan.cluster;
+        let topics: Vec<&StoredTopic> =
+            self.steps(Action::writes_records).iter().map(|step| &*step.stored).collect();
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
+        let source =
+            Arc::new(DirectorySource::new(self.plan.cluster_id.clone(), cluster.clock().now_ms(), &topics));
+        let mut target = ClusterTarget::new(cluster.clone(), self.plan.options.clone()).await?;
+        let options = Options {
+            args: self.args.copy.clone(),
+            follows_start: true,
+            divergence_remedy: "the topic was restored from another backup, so delete it in the target",
+            patience: cluster.options().api_timeout,
+            ..Options::default()
+        };
+        let report = copier::copy(source.clone(), &mut target, &options, self.output).await?;
+        let outcome = &mut self.outcome;
+        (outcome.records, outcome.bytes, outcome.is_interrupted) =
+            (report.records, report.bytes, report.interrupted);
+        (outcome.omissions, outcome.is_damaged) = (report.omissions, source.is_damaged());
+        for gap in report.gaps {
+            let error = format!("the backup has deleted records since the restore began: {gap}");
+            outcome.errors.insert(gap.topic, error);
+        }
+        let mut complete = BTreeSet::new();
+        for partition in report.partitions {
+            match partition.error {
+                None if partition.complete => drop(complete.insert(partition.topic_partition())),
+                None => {}
+                Some(error) => drop(outcome.errors.insert(partition.topic, error)),
+            }
+        }
+        let mut copied = Vec::new();
+        for stored in topics {
+            if !stored.partitions().all(|(partition, _)| complete.contains(&partition)) {
+                outcome
+                    .errors
+                    .entry(stored.name().clone())
+                    .or_insert_with(|| "it is not complete".to_owned());
+            } else if !outcome.errors.contains_key(stored.name()) {
+                copied.push((stored, target.id_of(stored.name())));
+            }
+        }
+        Ok(copied)
+    }
+
+    async fn restore_by_producing(&mut self) -> anyhow::Result<()> {
+        let target = ProducingTarget::new(&self.plan.cluster);
+        let mut produced = self.produce(&target).await;
+        let written = produced.iter_mut().flat_map(|(_, topic)| std::mem::take(&mut topic.groups)).collect();
+        let mut finished = Vec::new();
+        for step in self.steps(|action| action == Action::None) {
+            finished.extend(ProducingTarget::translate(&step.stored, &step.inspection)?);
+        }
+        self.store_groups_and_access(written, finished).await?;
+
+        let ends = concurrently(produced, |(name, produced)| {
+            let target = target.clone();
+            async move { (target.finish(&name, &produced).await, name, produced) }
+        });
+        for (ended, name, produced) in ends.await {
+            self.omit(produced.omissions);
+            match ended {
+                Ok(omissions) => {
+                    self.omit(omissions);
+                    let open = produced.open.into_iter().map(|(partition, producer, first)| {
+                        OpenTransaction { partition, producer_id: producer.0, first_offset: first.0 }
+                    });
+                    self.outcome.finished.insert(name, open.collect());
+                }
+                Err(error) => self.fail(&name, &error),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the topics that are complete.
+    async fn produce(&mut self, target: &ProducingTarget) -> Vec<(TopicName, Produced)> {
+        let steps = self.steps(Action::writes_records);
+        let bar = self.output.progress_bytes(steps.iter().map(|step| step.bytes).sum(), "restoring");
+        let meter = Meter::new(bar, Arc::clone(self.plan.cluster.clock()), self.args.copy.throttle);
+        let outcomes = concurrently(steps.into_iter().cloned(), |step| {
+            let (target, meter) = (target.clone(), Arc::clone(&meter));
+            async move {
+                let produced = async {
+                    if step.action == Action::Create {
+                        target.create(&step.stored, step.replication_factor, false).await?;
+                    }
+                    target.produce(&step.stored, (&step.inspection, &step.settings), &meter).await
+                };
+                (produced.await, step.stored.name().clone())
+            }
+        });
+        let outcomes = outcomes.await;
+        (self.outcome.records, self.outcome.bytes) = meter.finish();
+        let mut complete = Vec::new();
+        for (produced, name) in outcomes {
+            match produced {
+                Ok(produced) => complete.push((name, produced)),
+                Err(error) => self.fail(&name, &error),
+            }
+        }
+        complete
+    }
+}

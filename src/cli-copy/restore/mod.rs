@@ -1,0 +1,136 @@
+//! `klamm restore`: writes the topics of a backup into a cluster.
+
+mod execution;
+mod plan;
+mod retention;
+mod standing;
+mod summary;
+
+use std::path::PathBuf;
+
+use klamm_cli_base::args::{Connection, parse_property};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
+use klamm_cli_base::output::Output;
+use klamm_types::{Clock as _, SystemClock, TopicName, parse_time};
+use plan::Plan;
+
+use crate::cluster_target::access::AccessArgs;
+use crate::copier::{CopyArgs, Selection};
+use crate::directory_source::{self, Choice};
+
+const WORKER_THREADS: usize = 2;
+
+/// Restore topics, group offsets, ACLs and quotas from a backup into a cluster.
+///
+/// Into klamm, every record keeps its offset. Into other Kafka clusters, the committed records are produced again and
+/// the offsets of groups are translated. A restore that was interrupted continues when it is run again. Without
+/// --execute, only the plan is shown.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
+
+Examples:
+  klamm restore /backup/prod -b new1:9092
+  klamm restore /backup/prod -b new1:9092 --execute
+  klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute")]
+pub struct Args {
+    /// A backup, or any other log directory; it is only read
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+
+    #[command(flatten)]
+    selection: Selection,
+
+    /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
+    until: Option<i64>,
+
+    /// Restore what this run of the backup had [default: all that the backup has]
+    #[arg(long, value_name = "NUMBER")]
+    run: Option<u64>,
+
+    /// Restore one TOPIC under this name, with a new topic ID
+    #[arg(long = "as", value_name = "NAME", value_parser = parse_name)]
+    name: Option<TopicName>,
+
+    /// Replicas of new topics [default: the source's or the target's default, whichever is more]
+    #[arg(short, long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+
+    /// Give the restored topics this setting instead of the backup's
+    #[arg(short, long, value_name = "KEY=VALUE", value_parser = parse_property)]
+    config: Vec<(String, String)>,
+
+    /// Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION
+    #[arg(long)]
+    produce: bool,
+
+    /// Do not set the offsets of groups
+    #[arg(long)]
+    no_groups: bool,
+
+    #[command(flatten)]
+    access: AccessArgs,
+
+    /// Restore; without this, only show the plan
+    #[arg(long)]
+    execute: bool,
+
+    #[command(flatten)]
+    copy: CopyArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn parse_until(text: &str) -> Result<i64, String> {
+    parse_time(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())
+}
+
+fn parse_name(text: &str) -> Result<TopicName, String> {
+    match TopicName::new(text).map_err(|error| error.to_string())? {
+        name if name.is_internal() => Err("that is the name of a coordinator's topic".to_owned()),
+        name => Ok(name),
+    }
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !only.contains('*'));
+    if args.name.is_some() && !is_one_topic {
+        return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
+    }
+    match block_on(WORKER_THREADS, restore(args, output)) {
+        Err(error) if directory_source::is_damage(&error) => {
+            output.error(in_one_line(&error));
+            Ok(Exit::Damage)
+        }
+        Ok(Exit::Interrupted) if args.execute => {
+            output.info("interrupted: run the same command again to continue");
+            Ok(Exit::Interrupted)
+        }
+        outcome => outcome,
+    }
+}
+
+async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let choice = Choice { selection: &args.selection, run: args.run, until_ms: args.until };
+    let contents = directory_source::open(&args.directory, choice)?;
+    // Unlike a short command, a restore waits for an election.
+    let is_limited = args.connection.timeout.is_given;
+    let connected = args.connection.cluster_with(output, |options| {
+        options.leader_timeout = options.leader_timeout.filter(|_| is_limited);
+    });
+    let plan = Plan::new(args, contents, connected.await?).await?;
+    summary::announce(&plan, output);
+    if !args.execute || plan.is_refused() {
+        summary::print(&plan, None, args.copy.json, output)?;
+        match plan.is_refused() {
+            true => output.info("nothing was restored"),
+            false => output.info("nothing was restored: add --execute to restore"),
+        }
+        return Ok(Exit::failed_if(plan.is_refused()));
+    }
+    let outcome = execution::execute(args, &plan, output).await?;
+    summary::print(&plan, Some(&outcome), args.copy.json, output)?;
+    Ok(outcome.exit())
+}

@@ -1,0 +1,216 @@
+//! Decides what a restore does with each topic. It only reads the target.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_cli_base::groups::requests::concurrently;
+use klamm_client::Cluster;
+use klamm_client::mirror::Mirrors;
+use klamm_types::{Uuid, plural};
+use serde::Serialize;
+
+use super::standing::{Present, Survey};
+use super::{Args, retention};
+use crate::cluster_target::access::{Access, Scope, acls_of_topic};
+use crate::cluster_target::replication::Replication;
+use crate::cluster_target::settings::Settings;
+use crate::cluster_target::{ClusterTarget, Mode, TargetOptions};
+use crate::copier::{Acl, SCHEMAS_TOPIC};
+use crate::directory_source::{Contents, StoredTopic};
+use crate::producing_target::{Inspection, ProducingTarget};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Action {
+    Create,
+    /// The topic exists and is empty.
+    Fill,
+    Resume,
+    /// All records are there, and the promotion was interrupted.
+    Promote,
+    /// An earlier restore has finished.
+    None,
+    /// The target has schemas of its own, and none were asked for.
+    Skip,
+    Refuse,
+}
+
+impl Action {
+    pub(super) fn writes_records(self) -> bool {
+        matches!(self, Self::Create | Self::Fill | Self::Resume)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Step {
+    pub(super) stored: Arc<StoredTopic>,
+    pub(super) action: Action,
+    /// Why the topic is refused or skipped.
+    pub(super) reason: Option<String>,
+    /// `None` if the topic does not exist.
+    pub(super) present: Option<Present>,
+    pub(super) is_writable: bool,
+    pub(super) inspection: Inspection,
+    pub(super) replication_factor: i16,
+    /// All that the topic has in the end.
+    pub(super) settings: Settings,
+    pub(super) bytes: u64,
+}
+
+impl Step {
+    pub(super) fn present_id(&self) -> Uuid {
+        self.present.as_ref().map_or(Uuid::ZERO, |present| present.id)
+    }
+}
+
+pub(super) struct Plan {
+    pub(super) cluster: Cluster,
+    /// Why the target cannot keep offsets; `None` if it can.
+    pub(super) obstacle: Option<String>,
+    pub(super) cluster_id: Option<String>,
+    pub(super) run: Option<(u64, i64)>,
+    pub(super) options: TargetOptions,
+    /// Sorted by name.
+    pub(super) steps: Vec<Step>,
+    pub(super) access: Access,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Plan {
+    pub(super) async fn new(args: &Args, mut contents: Contents, cluster: Cluster) -> anyhow::Result<Self> {
+        let topics = adapted(args, std::mem::take(&mut contents.topics));
+        let renamed = topics.iter().filter(|stored| stored.source_name != *stored.name());
+        let options = TargetOptions {
+            mode: Mode::Restore,
+            replication_factor: args.replication_factor,
+            access: Scope::Nothing,
+            settings: args.config.iter().cloned().collect(),
+            source_names: renamed.map(|stored| (stored.name().clone(), stored.source_name.clone())).collect(),
+        };
+        let obstacle = match args.produce {
+            true => Some("'--produce' is given".to_owned()),
+            false => Mirrors::new(cluster.clone()).obstacle().await?,
+        };
+        let mut plan = Self {
+            obstacle,
+            cluster,
+            cluster_id: contents.cluster_id.take(),
+            run: contents.run,
+            options,
+            steps: Vec::new(),
+            access: Access::default(),
+            warnings: std::mem::take(&mut contents.warnings),
+        };
+        plan.survey(topics).await?;
+        plan.skip_foreign_schemas(args);
+        plan.choose_settings().await?;
+        plan.choose_access(args, &contents);
+        Ok(plan)
+    }
+
+    pub(super) fn is_refused(&self) -> bool {
+        self.steps.iter().any(|step| step.action == Action::Refuse)
+    }
+
+    async fn survey(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
+        let cluster = &self.cluster;
+        let verbatim = match self.obstacle {
+            None => Some(ClusterTarget::new(cluster.clone(), self.options.clone()).await?.topics().clone()),
+            Some(_) => None,
+        };
+        let survey = Arc::new(Survey {
+            present: Present::of_all(cluster, &topics, verbatim.is_some()).await?,
+            cluster: cluster.clone(),
+            cluster_id: self.cluster_id.clone(),
+            replication: Replication::of(cluster, self.options.replication_factor).await?,
+            producing: ProducingTarget::new(cluster),
+            verbatim,
+        });
+        let steps = concurrently(topics, |stored| {
+            let survey = Arc::clone(&survey);
+            async move { survey.step(stored).await }
+        });
+        self.steps = steps.await.into_iter().collect::<anyhow::Result<_>>()?;
+        Ok(())
+    }
+
+    /// Schemas come along with any topic, which must not keep it out of a cluster that has a registry.
+    fn skip_foreign_schemas(&mut self, args: &Args) {
+        let patterns = &args.selection.topics;
+        let is_asked_for = patterns.is_empty() || patterns.iter().any(|name| name == SCHEMAS_TOPIC);
+        let schemas = self.steps.iter_mut().find(|step| step.stored.name().as_str() == SCHEMAS_TOPIC);
+        if let Some(step) = schemas.filter(|step| step.action == Action::Refuse && !is_asked_for) {
+            step.action = Action::Skip;
+            self.warnings.push(format!(
+                "{SCHEMAS_TOPIC} is left as it is in the target, whose schema IDs may differ from those in the backup"
+            ));
+        }
+    }
+
+    /// `--config` comes first, then what an existing topic has, and then the backup.
+    async fn choose_settings(&mut self) -> anyhow::Result<()> {
+        let defaults = retention::defaults(&ResourceConfigs::of_brokers(&self.cluster).await);
+        let now_ms = self.cluster.clock().now_ms();
+        for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {
+            let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();
+            let mut chosen = step.inspection.unsuspended(own.clone());
+            chosen.extend(self.options.settings.clone());
+            step.settings = step.stored.topic.portable_settings().unwrap_or_default();
+            step.settings.extend(chosen.clone());
+            let may_lift = !chosen.contains_key(retention::RETENTION_MS);
+            self.warnings.extend(retention::check(step, &defaults, may_lift, now_ms)?);
+            let has_no_records = step.stored.logs.iter().all(|log| log.offsets.is_empty());
+            if self.obstacle.is_some()
+                && step.action == Action::Fill
+                && has_no_records
+                && step.settings == own
+            {
+                step.action = Action::None;
+            }
+            let stored = Arc::make_mut(&mut step.stored);
+            stored.topic.settings = Some(step.settings.clone());
+            self.warnings.extend(stored.gaps.iter().map(ToString::to_string));
+        }
+        Ok(())
+    }
+
+    fn choose_access(&mut self, args: &Args, contents: &Contents) {
+        // Otherwise a repeated run would bring back what has been revoked since.
+        let is_finished = !self.steps.is_empty() && !self.steps.iter().any(|it| it.action.writes_records());
+        if is_finished && !args.access.acls {
+            return;
+        }
+        let restored = self.steps.iter().filter(|step| step.action != Action::Skip).map(|step| &step.stored);
+        let of_topics: BTreeSet<Acl> = restored
+            .flat_map(|it| acls_of_topic(&contents.acls, it.source_name.as_str(), it.name().as_str()))
+            .collect();
+        match args.access.scope(&args.selection) {
+            Scope::Cluster => {
+                self.access =
+                    Access { acls: contents.acls.iter().cloned().collect(), quotas: contents.quotas.clone() };
+            }
+            Scope::Topics => self.access.acls = of_topics,
+            Scope::Nothing if args.access.no_acls || of_topics.is_empty() => {}
+            Scope::Nothing => self.warnings.push(format!(
+                "the backup has {} for these topics; only '--acls' restores them",
+                plural(of_topics.len(), "ACL")
+            )),
+        }
+    }
+}
+
+/// Applies `--as` and `--no-groups`.
+fn adapted(args: &Args, mut topics: Vec<StoredTopic>) -> Vec<StoredTopic> {
+    if let Some(name) = &args.name {
+        let is_named =
+            |stored: &StoredTopic| args.selection.topics.iter().any(|it| it == stored.name().as_str());
+        topics.retain(|stored| is_named(stored) || stored.name() != name);
+        topics.iter_mut().filter(|stored| is_named(stored)).for_each(|stored| stored.rename(name));
+        topics.sort_by(|one, other| one.name().cmp(other.name()));
+    }
+    if args.no_groups {
+        topics.iter_mut().for_each(|stored| stored.groups.clear());
+    }
+    topics
+}

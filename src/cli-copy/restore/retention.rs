@@ -1,0 +1,72 @@
+//! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
+
+use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_types::{ByteSize, duration_of_ms, print_duration};
+
+use super::plan::Step;
+use crate::cluster_target::settings::Settings;
+
+pub(super) const RETENTION_MS: &str = "retention.ms";
+const RETENTION_BYTES: &str = "retention.bytes";
+const CLEANUP_POLICY: &str = "cleanup.policy";
+const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
+
+/// What a topic of the target gets if it does not set these keys.
+pub(super) fn defaults(brokers: &ResourceConfigs) -> Settings {
+    let units =
+        [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
+    let in_ms =
+        |(key, unit): (&str, i64)| Some(brokers.value(key)?.parse::<i64>().ok()?.saturating_mul(unit));
+    let retention_ms = units.into_iter().find_map(in_ms).unwrap_or(KAFKA_RETENTION_MS).to_string();
+    let all = [
+        (RETENTION_MS, retention_ms.as_str()),
+        (RETENTION_BYTES, brokers.value("log.retention.bytes").unwrap_or("-1")),
+        (CLEANUP_POLICY, brokers.value("log.cleanup.policy").unwrap_or("delete")),
+    ];
+    all.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect()
+}
+
+/// Returns warnings. If not one record would be left, and the user has not chosen the retention, it is lifted.
+pub(super) fn check(
+    step: &mut Step,
+    defaults: &Settings,
+    may_lift: bool,
+    now_ms: i64,
+) -> anyhow::Result<Vec<String>> {
+    let value = |key: &str| step.settings.get(key).or(defaults.get(key));
+    let limit = |key: &str| value(key)?.parse::<i64>().ok().filter(|limit| *limit >= 0);
+    if !value(CLEANUP_POLICY).is_some_and(|policy| policy.contains("delete")) {
+        return Ok(Vec::new());
+    }
+    let (name, mut warnings) = (step.stored.name(), Vec::new());
+    if let Some(limit) = limit(RETENTION_BYTES).map(i64::unsigned_abs)
+        && step.bytes > limit.saturating_mul(step.stored.logs.len() as u64)
+    {
+        warnings.push(format!(
+            "topic {name} has more than its {RETENTION_BYTES} of {} a partition, so the target will delete its oldest \
+             records; '--config {RETENTION_BYTES}=-1' keeps them",
+            ByteSize(limit)
+        ));
+    }
+    let Some(limit_ms) = limit(RETENTION_MS) else { return Ok(warnings) };
+    let (mut oldest, mut newest) = (i64::MAX, None);
+    for log in &step.stored.logs {
+        if let Some((first, last)) = log.timestamps()? {
+            (oldest, newest) = (oldest.min(first), newest.max(Some(last)));
+        }
+    }
+    let (horizon_ms, retention) = (now_ms.saturating_sub(limit_ms), print_duration(duration_of_ms(limit_ms)));
+    if may_lift && newest.is_some_and(|newest| newest < horizon_ms) {
+        warnings.push(format!(
+            "all records of topic {name} are older than its retention of {retention}, so it gets {RETENTION_MS}=-1; \
+             'klamm configs set topic:{name} {RETENTION_MS}={limit_ms}' lets them expire"
+        ));
+        step.settings.insert(RETENTION_MS.to_owned(), "-1".to_owned());
+    } else if oldest < horizon_ms {
+        warnings.push(format!(
+            "topic {name} has records older than its retention of {retention}, which the target will delete; \
+             '--config {RETENTION_MS}=-1' keeps them"
+        ));
+    }
+    Ok(warnings)
+}

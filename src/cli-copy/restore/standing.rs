@@ -1,0 +1,265 @@
+//! Finds out whether a topic exists in the target, what it holds, and whether it may be written.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use anyhow::{Context as _, anyhow};
+use klamm_cli_base::{denial, queries};
+use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
+use klamm_client::{ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
+use klamm_security::authorization::Operation;
+use klamm_types::{TopicName, TopicPartition, Uuid, plural};
+
+use super::plan::{Action, Step};
+use crate::cluster_target::replication::Replication;
+use crate::cluster_target::settings::{self, Settings};
+use crate::cluster_target::{Topics, is_copy_of};
+use crate::copier::SCHEMAS_TOPIC;
+use crate::directory_source::StoredTopic;
+use crate::producing_target::{Inspection, ProducingTarget, Standing};
+
+/// The first version of Metadata that tells the authorized operations.
+const OPERATIONS_FROM: i16 = 8;
+/// What a broker sends if it does not tell them.
+const OPERATIONS_UNKNOWN: i32 = i32::MIN;
+
+/// A topic of the target.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Present {
+    pub(super) id: Uuid,
+    replication_factor: i16,
+    /// By partition.
+    offsets: Vec<Range<i64>>,
+    pub(super) settings: Settings,
+    may_write: bool,
+    /// `None` if the target cannot take verbatim writes.
+    mirror: Option<MirrorTopic>,
+}
+
+pub(super) struct Survey {
+    pub(super) cluster: Cluster,
+    /// The source's.
+    pub(super) cluster_id: Option<String>,
+    pub(super) present: BTreeMap<TopicName, Present>,
+    pub(super) replication: Replication,
+    pub(super) verbatim: Option<Topics>,
+    pub(super) producing: ProducingTarget,
+}
+
+/// The error is the reason for a refusal.
+type Verdict = Result<Action, String>;
+
+impl Present {
+    pub(super) fn is_empty(&self) -> bool {
+        self.offsets.iter().all(Range::is_empty)
+    }
+
+    pub(super) async fn of_all(
+        cluster: &Cluster,
+        topics: &[StoredTopic],
+        is_verbatim: bool,
+    ) -> anyhow::Result<BTreeMap<TopicName, Self>> {
+        let mut all = Self::outlines(cluster, topics).await?;
+        let partitions = all.iter().flat_map(|(name, present)| {
+            (0..).zip(&present.offsets).map(|(number, _)| TopicPartition::new(name.clone(), number))
+        });
+        for (partition, bounds) in queries::bounds_of(cluster, &partitions.collect::<Vec<_>>()).await {
+            let (start, end) =
+                bounds.map_err(|error| anyhow!(queries::partition_error_message(&partition, &error)))?;
+            let present = all.get_mut(&partition.topic);
+            if let Some(offsets) =
+                present.and_then(|it| it.offsets.get_mut(usize::try_from(partition.partition).ok()?))
+            {
+                *offsets = start.offset.unwrap_or_default().0..end.offset.unwrap_or_default().0;
+            }
+        }
+        let names: Vec<&str> = all.keys().map(TopicName::as_str).collect();
+        let mut described =
+            settings::describe_all(cluster, names.iter().map(|it| settings::topic(it)), None).await?;
+        let mirrors = if is_verbatim {
+            Mirrors::new(cluster.clone()).describe(Some(&names)).await?
+        } else {
+            Vec::new()
+        };
+        let mut mirrors: BTreeMap<String, MirrorTopic> =
+            mirrors.into_iter().map(|it| (it.name.clone(), it)).collect();
+        for (name, present) in &mut all {
+            let explain = |error| {
+                denial::explain(error, cluster.options(), "describe-configs", &format!("topic:{name}"))
+            };
+            present.settings =
+                described.remove(name.as_str()).transpose().map_err(explain)?.unwrap_or_default().own;
+            present.mirror = mirrors.remove(name.as_str());
+        }
+        Ok(all)
+    }
+
+    /// What Metadata tells about those of the topics that exist.
+    async fn outlines(
+        cluster: &Cluster,
+        topics: &[StoredTopic],
+    ) -> anyhow::Result<BTreeMap<TopicName, Self>> {
+        let version = cluster.any_connection().await?.version_of::<MetadataRequest>(i16::MAX)?;
+        let named = |it: &StoredTopic| MetadataRequestTopic {
+            name: Some(it.name().as_str().into()),
+            ..Default::default()
+        };
+        let request = MetadataRequest {
+            topics: Some(topics.iter().map(named).collect()),
+            allow_auto_topic_creation: false,
+            include_topic_authorized_operations: version >= OPERATIONS_FROM,
+            ..Default::default()
+        };
+        let mut all = BTreeMap::new();
+        for topic in cluster.retrying(|| cluster.any(&request)).await?.topics {
+            let name = TopicName::new(topic.name.as_deref().unwrap_or_default())?;
+            match klamm_client::BrokerError::check(topic.error_code, || format!("topic {name}"), None) {
+                Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => continue,
+                checked => checked.map_err(|error| {
+                    denial::explain(error, cluster.options(), "write", &format!("topic:{name}"))
+                })?,
+            }
+            let operations = topic.topic_authorized_operations;
+            let present = Self {
+                id: topic.topic_id,
+                replication_factor: i16::try_from(
+                    topic.partitions.first().map_or(0, |it| it.replica_nodes.len()),
+                )?,
+                offsets: vec![0..0; topic.partitions.len()],
+                may_write: operations == OPERATIONS_UNKNOWN || operations & (1 << Operation::Write.id()) != 0,
+                ..Self::default()
+            };
+            all.insert(name, present);
+        }
+        Ok(all)
+    }
+}
+
+impl Survey {
+    pub(super) async fn step(&self, stored: StoredTopic) -> anyhow::Result<Step> {
+        let (name, present) = (stored.name().clone(), self.present.get(stored.name()));
+        let in_source = stored.topic.replication_factor;
+        let mut step = Step {
+            action: Action::Refuse,
+            reason: None,
+            present: present.cloned(),
+            is_writable: present.is_none_or(|present| present.may_write),
+            inspection: Inspection::default(),
+            replication_factor: present
+                .map_or(self.replication.factor(in_source), |it| it.replication_factor),
+            settings: Settings::new(),
+            bytes: stored.logs.iter().map(|log| log.size_bytes()).sum::<Result<_, _>>()?,
+            stored: Arc::new(stored),
+        };
+        let verdict = match present {
+            None => self.of_missing(&mut step).await.map_err(anyhow::Error::from),
+            Some(present) => self.of_present(&mut step, present).await,
+        };
+        match verdict.with_context(|| format!("topic {name}"))? {
+            Ok(action) => step.action = action,
+            Err(reason) => step.reason = Some(reason),
+        }
+        Ok(step)
+    }
+
+    async fn of_missing(&self, step: &mut Step) -> Result<Verdict, ClientError> {
+        let topic = &step.stored.topic;
+        let validated = match &self.verbatim {
+            Some(topics) => {
+                topics.validate(topic, &topics.source_of(self.cluster_id.as_deref(), topic)).await
+            }
+            None => self.producing.create(&step.stored, step.replication_factor, true).await,
+        };
+        match validated {
+            Ok(()) => Ok(Ok(Action::Create)),
+            Err(ClientError::Broker(error)) if !error.code.is_retriable() => {
+                step.is_writable = false;
+                Ok(Err(format!(
+                    "it cannot be created: {}",
+                    klamm_client::BrokerError { about: String::new(), ..error }
+                )))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn of_present(&self, step: &mut Step, present: &Present) -> anyhow::Result<Verdict> {
+        let stored = Arc::clone(&step.stored);
+        if !present.may_write {
+            let resource = format!("topic:{}", stored.name());
+            return Ok(Err(denial::not_authorized_message(self.cluster.options(), "write", &resource)));
+        }
+        let (has, needs) = (present.offsets.len(), stored.logs.len());
+        let verdict = match (&self.verbatim, &present.mirror) {
+            (Some(topics), Some(mirror)) => {
+                let source = topics.source_of(self.cluster_id.as_deref(), &stored.topic);
+                verbatim_verdict(&stored, present, mirror, is_copy_of(mirror, &source))
+            }
+            _ if has < needs => Ok(Action::Fill),
+            _ if stored.topic.id == Some(present.id) && !present.is_empty() => {
+                Err("it is the topic that the backup was made of".to_owned())
+            }
+            _ => {
+                step.inspection = self.producing.inspect(&stored, &present.offsets).await?;
+                producing_verdict(&step.inspection)
+            }
+        };
+        let may_grow = self.verbatim.is_some() && has < needs;
+        let verdict = verdict.and_then(|action| match action {
+            Action::None | Action::Promote => Ok(action),
+            Action::Resume if may_grow => Ok(action),
+            _ if has == needs => Ok(action),
+            _ => Err(format!("it has {} in the target, but {needs} in the backup", plural(has, "partition"))),
+        });
+        Ok(verdict.map_err(|reason| match stored.name().as_str() {
+            SCHEMAS_TOPIC => {
+                format!("{reason}; stop the target's schema registry and delete the topic, or use '--exclude {SCHEMAS_TOPIC}'")
+            }
+            _ => format!("{reason}; delete it in the target, restore it under another name with '--as', or use '--exclude'"),
+        }))
+    }
+}
+
+fn verbatim_verdict(stored: &StoredTopic, present: &Present, mirror: &MirrorTopic, is_copy: bool) -> Verdict {
+    let ends = || stored.logs.iter().map(|log| log.offsets.end.0);
+    let target_ends = || present.offsets.iter().map(|offsets| offsets.end);
+    let promoted_at = mirror.partitions.iter().map_while(|it| it.promotions.last()).map(|it| it.offset.0);
+    match mirror.state {
+        MirrorState::Restore if is_copy => match ends().zip(target_ends()).position(|(end, has)| has > end) {
+            Some(number) => Err(format!(
+                "an unfinished restore has written partition {number} beyond the end of this one"
+            )),
+            None => Ok(Action::Resume),
+        },
+        // Abort markers may follow the copied records.
+        MirrorState::Stopping if is_copy && ends().zip(target_ends()).all(|(end, has)| has >= end) => {
+            Ok(Action::Promote)
+        }
+        MirrorState::Promoted if is_copy && promoted_at.eq(ends()) => Ok(Action::None),
+        MirrorState::Mirror => Err("it is a mirror in the target".to_owned()),
+        MirrorState::Restore | MirrorState::Stopping => {
+            Err("another restore of it has not finished".to_owned())
+        }
+        _ if target_ends().all(|end| end == 0) => Ok(Action::Fill),
+        MirrorState::Promoted if is_copy => {
+            Err("it was restored up to other offsets, and is in use".to_owned())
+        }
+        _ if present.is_empty() => Err("it has held other records, so the offsets are taken".to_owned()),
+        _ => Err("it holds other records in the target".to_owned()),
+    }
+}
+
+fn producing_verdict(inspection: &Inspection) -> Verdict {
+    match inspection.standing() {
+        Standing::Empty => Ok(Action::Fill),
+        Standing::Unfinished => Ok(Action::Resume),
+        Standing::Finished => Ok(Action::None),
+        Standing::Other(number, offset) => {
+            let place = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
+            Err(format!("it holds other records in the target (partition {number}{place})"))
+        }
+    }
+}
