@@ -26,6 +26,7 @@ use klamm_cli_admin::{
 use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
+use klamm_cli_copy::restore;
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, get, pipe, produce, tail, work};
@@ -72,6 +73,7 @@ enum Command {
     DumpSegment(dump_segment::Args),
     Verify(verify::Args),
     Audit(audit::Args),
+    Restore(Box<restore::Args>),
     Topics(topics::Args),
     Configs(configs::Args),
     Quotas(quotas::Args),
@@ -106,6 +108,7 @@ impl Command {
             Self::DumpSegment(args) => dump_segment::run(args, output),
             Self::Verify(args) => verify::run(&args, output),
             Self::Audit(args) => audit::run(&args, output),
+            Self::Restore(args) => restore::run(&args, output),
             Self::Topics(args) => topics::run(args, output),
             Self::Configs(args) => configs::run(args, output),
             Self::Quotas(args) => quotas::run(args, output),
@@ -142,6 +145,7 @@ const NEED_A_CLUSTER: &[&[&str]] = &[
     &["log-dirs", "move"],
     &["metrics"],
     &["reassign"],
+    &["restore"],
     &["top"],
     &["transactions"],
 ];
