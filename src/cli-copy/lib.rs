@@ -1,8 +1,10 @@
 //! The commands that copy logs with their offsets: `backup`, `restore` and `mirror`.
 
+pub mod backup;
 pub mod cluster_source;
 pub mod cluster_target;
 pub mod copier;
 mod directory_source;
 mod producing_target;
 pub mod restore;
+pub mod directory_target;

@@ -26,7 +26,7 @@ use klamm_cli_admin::{
 use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_cli_copy::restore;
+use klamm_cli_copy::{backup, restore};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, get, pipe, produce, tail, work};
@@ -72,6 +72,7 @@ enum Command {
     Work(Box<work::Args>),
     DumpSegment(dump_segment::Args),
     Verify(verify::Args),
+    Backup(Box<backup::Args>),
     Audit(audit::Args),
     Restore(Box<restore::Args>),
     Topics(topics::Args),
@@ -107,6 +108,7 @@ impl Command {
             Self::Work(args) => work::run(&args, output),
             Self::DumpSegment(args) => dump_segment::run(args, output),
             Self::Verify(args) => verify::run(&args, output),
+            Self::Backup(args) => backup::run(&args, output),
             Self::Audit(args) => audit::run(&args, output),
             Self::Restore(args) => restore::run(&args, output),
             Self::Topics(args) => topics::run(args, output),
@@ -140,6 +142,7 @@ pub fn command() -> clap::Command {
 
 /// The commands that cannot work on a directory; a name stands for all commands below it.
 const NEED_A_CLUSTER: &[&[&str]] = &[
+    &["backup"],
     &["check"],
     &["cluster"],
     &["log-dirs", "move"],

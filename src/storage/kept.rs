@@ -54,12 +54,7 @@ fn unused_name(disk: &dyn Disk, path: &Path) -> io::Result<PathBuf> {
 }
 
 /// Copies a range of one file to position `at` of another, and returns the position after the copy.
-pub(crate) fn copy(
-    from: &dyn DiskFile,
-    range: Range<u64>,
-    to: &dyn DiskFile,
-    mut at: u64,
-) -> io::Result<u64> {
+pub fn copy(from: &dyn DiskFile, range: Range<u64>, to: &dyn DiskFile, mut at: u64) -> io::Result<u64> {
     let mut position = range.start;
     let mut piece = Vec::new();
     while position < range.end {

@@ -14,6 +14,9 @@ pub struct Catalog {
     pub leader_epoch: i32,
     /// By their names in the directory, with the old lines and without the coordinators' topics.
     pub topics: BTreeMap<String, Topic>,
+    /// The topics that have the groups' offsets. They are written from the lists, not copied.
+    pub coordinator_topics: BTreeMap<String, Topic>,
+    pub group_settings: BTreeMap<String, BTreeMap<String, String>>,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
 }
@@ -25,6 +28,9 @@ pub struct Topic {
     pub id: Uuid,
     /// Whether `id` is the source's. Kafka has no topic IDs before 2.8.
     pub has_source_id: bool,
+    /// The ID that the topic got when its source was upgraded, after the first run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub later_source_id: Option<String>,
     pub partitions: i32,
     /// At the source.
     pub replication_factor: i16,
@@ -100,7 +106,10 @@ pub struct Quota {
 pub struct Run {
     /// Counts from 1.
     pub number: u64,
+    /// When it began to read the source.
     pub time_ms: i64,
+    /// Whether it has every record of its topics that the source had at that time.
+    pub is_complete: bool,
     #[serde(flatten)]
     pub catalog: Catalog,
     /// By topic, in the order of its partitions.
@@ -123,6 +132,9 @@ impl Run {
 pub struct Offsets {
     pub start: i64,
     pub end: i64,
+    /// The time of the last run that copied the partition to its end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_ms: Option<i64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,6 +154,8 @@ pub struct GroupOffset {
     pub leader_epoch: i32,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub metadata: String,
+    /// When a run first found this offset. A source does not tell when it was committed.
+    pub found_ms: i64,
 }
 
 mod uuid_text {

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use klamm_client::up_convert;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, batches};
+use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
 use klamm_storage::reader::LogReader;
 use klamm_storage::{StorageError, producer_snapshot};
@@ -23,7 +24,9 @@ impl Directory {
     /// The first offset of the oldest transaction that is open at `end`, or else `end`.
     pub fn last_stable_offset(&self, partition: &TopicPartition, end: Offset) -> anyhow::Result<Offset> {
         let never_had_transactions = !self.is_metadata_damaged
-            && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none());
+            && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
+            // A backup has the transactions of its source, without their coordinator.
+            && !self.path().join(MARKER_FILE).exists();
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {
             return Ok(end);

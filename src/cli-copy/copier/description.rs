@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+pub use klamm_cli_base::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use serde::{Deserialize, Serialize};
 
@@ -143,25 +144,6 @@ impl GroupOffset {
     pub fn topic_partition(&self) -> TopicPartition {
         TopicPartition::new(self.topic.clone(), self.partition)
     }
-}
-
-/// An ACL binding, with the codes of Kafka's protocol.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Acl {
-    pub resource_type: i8,
-    pub resource_name: String,
-    pub pattern_type: i8,
-    pub principal: String,
-    pub host: String,
-    pub operation: i8,
-    pub permission_type: i8,
-}
-
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Quota {
-    /// Names by entity type (`user`, `client-id`, `ip`). `None` is the default entity.
-    pub entity: BTreeMap<String, Option<String>>,
-    pub values: BTreeMap<String, f64>,
 }
 
 /// Something that could not be read from the source or applied to the target.

@@ -11,10 +11,10 @@ use klamm_storage::LogDirectories;
 use klamm_types::{Clock, random};
 use tracing::warn;
 
-use super::Prepared;
 use super::directories::Validated;
 use super::listeners::controller_endpoint;
 use super::quorum::member_options;
+use super::{Prepared, backup};
 use crate::error::StartError;
 use crate::lifecycle::Registration;
 
@@ -42,8 +42,12 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     validated.restore_topic_ids(&directories)?;
     let Validated { node_id, found, has_lost_metadata, .. } = validated;
     let is_adopted = found.is_adopted(node_id);
-    let config = if is_adopted { adopted(config) } else { config };
-    let config = Arc::new(enforcing(config, found.image().acls().count()).with_node_id(node_id));
+    let config = match backup::open(&directories, found.image(), clock.now_ms())? {
+        Some(opened) => opened.configure(config, found.image(), !endpoints.is_empty()),
+        None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
+        None => enforcing(config, found.image().acls().count()),
+    };
+    let config = Arc::new(config.with_node_id(node_id));
     warn_of_unusable_tokens(found.image(), &config);
     let metadata = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let options = ControllerOptions {
@@ -119,7 +123,7 @@ fn adopted(config: BrokerConfig) -> BrokerConfig {
 }
 
 /// If the cluster has ACLs, they are enforced unless the configuration explicitly turns the authorizer off.
-fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
+pub(super) fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
     if acls == 0 || config.authorizer.is_some() {
         return config;
     }

@@ -2,6 +2,7 @@
 //! metadata, opens the logs and accepts clients. Rejected directories stay unchanged, and any later error leaves none
 //! of them marked clean.
 
+mod backup;
 mod broker;
 mod checks;
 mod cluster_id;
@@ -99,6 +100,7 @@ impl RunningNode {
         let connection_limits = connection_limits::of(&config)?;
         let endpoints = listeners::endpoints(&config, &listeners);
         let prepared = blocking(move || {
+            backup::finish_renames(&*disk, &config.metadata_log_dir)?;
             let (directories, validated) = directories::lock(&disk, &config, listens)?;
             let directories = Arc::new(directories);
             Ok(Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated })

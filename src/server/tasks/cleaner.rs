@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
+use klamm_storage::backup::holds_records;
 use klamm_storage::cleaner::{
     CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
 };
@@ -160,6 +161,9 @@ impl Cleaner {
     /// The logs that are dirty enough to be cleaned.
     fn due(&self) -> Vec<(Arc<Partition>, Dirtiness)> {
         let mut due: Vec<(Arc<Partition>, Dirtiness)> = Vec::new();
+        if holds_records(&self.core.directories) {
+            return due;
+        }
         for partition in self.core.partitions.all() {
             let config = partition.config();
             let id = (partition.topic_id(), partition.id().partition);

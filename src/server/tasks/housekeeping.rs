@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_replication::Partition;
-use klamm_storage::Checkpoint;
+use klamm_storage::backup::holds_records;
+use klamm_storage::{Checkpoint, Log};
 use klamm_types::duration_of_ms;
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
@@ -153,6 +154,7 @@ fn work(core: &Core, job: Job) {
 /// applies retention. Blocks.
 pub fn free_space(core: &Core, retention: bool) {
     let now_ms = core.clock.now_ms();
+    let retention = retention && !holds_records(&core.directories);
     let mut trimmed = Vec::new();
     for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
@@ -162,7 +164,7 @@ pub fn free_space(core: &Core, retention: bool) {
             {
                 log.roll(now_ms)?;
             }
-            Ok(log.segment_base_offsets().nth(1).is_some_and(|second| second <= log.log_start_offset()))
+            Ok(has_segment_below_start(log))
         });
         match is_trimmed {
             Ok(true) => trimmed.push(partition),
@@ -178,13 +180,22 @@ pub fn free_space(core: &Core, retention: bool) {
     core.directories.tick(i64::MAX);
 }
 
+fn has_segment_below_start(log: &Log) -> bool {
+    log.segment_base_offsets().nth(1).is_some_and(|second| second <= log.log_start_offset())
+}
+
 /// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::retire`].
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(core: &Core, now_ms: i64) {
-    let mut due = Vec::new();
+    let (mut due, is_held) = (Vec::new(), holds_records(&core.directories));
+    // A backup loses only what DeleteRecords has asked for.
+    let expire = |log: &mut Log| match is_held {
+        true => Ok(has_segment_below_start(log)),
+        false => log.expire_segments(now_ms),
+    };
     for partition in core.partitions.all() {
-        match partition.with_log(-1, |log| Ok(log.expire_segments(now_ms)?)) {
+        match partition.with_log(-1, |log| Ok(expire(log)?)) {
             Ok(true) => due.push(partition),
             Ok(false) => {}
             Err(error) => core.note_failure(&partition, &error),

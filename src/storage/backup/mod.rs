@@ -16,9 +16,11 @@ use klamm_types::{LeaderEpoch, Offset};
 use serde_json::{Value, json};
 pub use transactions::abort_open_transactions;
 
+use crate::directories::LogDirectories;
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
 use crate::fillers::fillers;
+pub use crate::kept::copy as copy_range;
 use crate::options::LogOptions;
 
 pub const MARKER_FILE: &str = "backup.json";
@@ -153,6 +155,16 @@ impl Marker {
         }
         self.write(disk, dir)
     }
+}
+
+/// Whether a directory is a backup that the operator has not released. A broker then expires and compacts nothing. The
+/// marker is read each time, so that a release needs no restart.
+#[must_use]
+pub fn holds_records(directories: &LogDirectories) -> bool {
+    directories.all().iter().filter(|directory| directory.is_backup()).any(|directory| {
+        let marker = Marker::read(&*directory.context().disk, directory.path());
+        !marker.is_ok_and(|marker| marker.is_none_or(|marker| marker.is_released))
+    })
 }
 
 /// The settings of a backup's logs, whatever their topics say. Segments are small, because a tool that copies the

@@ -13,6 +13,7 @@ use klamm_types::{TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
+use super::backup::Marker;
 use super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     PARTITION_METADATA_FILE, parse_clean_shutdown, parse_partition_metadata, render_clean_shutdown,
@@ -60,6 +61,7 @@ pub struct LogDirectory {
     health: Arc<DirectoryHealth>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
+    is_backup: bool,
     /// Logs that were found but not yet opened or renamed. The directory is not marked clean while any remain.
     unopened: AtomicUsize,
     partitions: AtomicUsize,
@@ -90,6 +92,7 @@ impl LogDirectory {
         let meta = read_meta(&*disk, path)?;
         let mark = path.join(CLEAN_SHUTDOWN_FILE);
         let clean = read_small(&*disk, &mark).map_err(StorageError::io("read", &mark))?;
+        let is_backup = Marker::read(&*disk, path)?.is_some();
         let checkpoints = Arc::new(OffsetCheckpoints::read(&*disk, path)?);
         if clean.is_some()
             && checkpoints.has(Checkpoint::RecoveryPoint)
@@ -106,6 +109,7 @@ impl LogDirectory {
             health,
             meta: Mutex::new(meta),
             clean_broker_epoch: clean.map(|bytes| parse_clean_shutdown(&bytes)),
+            is_backup,
             unopened: AtomicUsize::new(0),
             partitions: AtomicUsize::new(0),
             lock,
@@ -178,6 +182,12 @@ impl LogDirectory {
     #[must_use]
     pub fn clean_broker_epoch(&self) -> Option<i64> {
         self.clean_broker_epoch
+    }
+
+    /// Whether it had the marker of a backup when it was opened.
+    #[must_use]
+    pub fn is_backup(&self) -> bool {
+        self.is_backup
     }
 
     pub fn space(&self) -> Result<DiskSpace, StorageError> {

@@ -82,7 +82,7 @@ impl StateRecord {
         Ok(Self { key: ShareKey { group: (*group_id).into(), topic_id, partition }, change })
     }
 
-    fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
+    pub fn encode(&self) -> Result<(Bytes, Option<Bytes>), EncodeError> {
         let (record_type, value) = match self.change {
             Change::Snapshot { snapshot_epoch, created_ms, written_ms, ref state } => {
                 let value = ShareSnapshotValue {

@@ -1,0 +1,111 @@
+//! `klamm backup`: copies a cluster into a log directory.
+
+mod release;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::{Output, warn_directly};
+use klamm_storage::RealDisk;
+use klamm_storage::disk::raise_open_files_limit;
+use klamm_types::parse_duration;
+
+use crate::cluster_source::ClusterSource;
+use crate::copier::{self, CopyArgs, Options, Selection};
+use crate::directory_target::{DirectoryTarget, Settings};
+
+/// An open log has three files, and its indexes cache up to 20 KiB.
+const OPEN_FILES_MAX: u64 = 600;
+
+/// Copy a cluster into a log directory, with identical offsets
+///
+/// Copies batches as they are, with topic settings, group offsets, ACLs, quotas and _schemas, from klamm or from Apache
+/// Kafka 2.4 or later. A second run continues where the first one ended or was killed. What the source deletes stays in
+/// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source deleted records before they were
+/// copied.
+///
+/// Commands that read work on the backup with -d DIR. 'klamm serve' and commands that write end it, so give them a copy.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm backup -b kafka1:9092 /backups/kafka
+  klamm backup -b kafka1:9092 /backups/orders orders 'payments.*'
+  klamm backup -b kafka1:9092 /backups/kafka --follow --keep 90d --throttle 20MiB
+  cp -a /backups/kafka data && klamm backup --release data && klamm serve -d data")]
+pub struct Args {
+    /// The backup; a new or empty directory begins one
+    #[arg(value_name = "DIR")]
+    backup: PathBuf,
+
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Keep copying until SIGTERM or SIGINT
+    #[arg(short, long)]
+    follow: bool,
+
+    /// When following, sync and copy groups, settings and new topics this often
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration, requires = "follow")]
+    interval: Duration,
+
+    /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
+    /// long [default: keep everything]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    keep: Option<Duration>,
+
+    /// Continue a partition whose source has lost copied records, as in an unclean election. They move to a topic
+    /// old.N.TOPIC
+    #[arg(long)]
+    cut: bool,
+
+    /// Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served
+    #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "json", "bootstrap"])]
+    release: bool,
+
+    #[command(flatten)]
+    copy: CopyArgs,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    if args.release {
+        return release::run(&args.backup, output);
+    }
+    if args.interval.is_zero() {
+        return Err(usage("'--interval' must be above 0"));
+    }
+    // The other files are sockets, and those that a sync opens.
+    let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
+    let settings = Settings { selection: args.selection.clone(), keep: args.keep, ..Settings::default() };
+    let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
+    let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
+    copier::block_on(back_up(args, target, output))
+}
+
+async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) -> anyhow::Result<Exit> {
+    let options = Options {
+        args: args.copy.clone(),
+        follow: args.follow.then_some(args.interval),
+        follows_start: false,
+        cuts_diverged: args.cut,
+        divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
+        recopies_compacted: false,
+        source_compacts: true,
+        patience: Duration::from_secs(60),
+    };
+    let source = Arc::new(ClusterSource::new(args.connection.cluster(output).await?, args.selection.clone()));
+    let copied = copier::copy(source, &mut target, &options, output).await;
+    let closed = target.close();
+    let mut report = copied?;
+    for gap in closed? {
+        output.warn(&gap);
+        report.gaps.push(gap);
+    }
+    report.print(args.copy.json, output)?;
+    Ok(report.exit(args.follow))
+}

@@ -1,0 +1,26 @@
+//! `klamm backup --release`: lets a broker expire and compact the records of a backup.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_storage::backup::{MARKER_FILE, Marker, Stage};
+use klamm_storage::checkpoint::LOCK_FILE;
+use klamm_storage::{Disk as _, RealDisk};
+
+pub(super) fn run(dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    let disk = RealDisk::new();
+    let read = || -> anyhow::Result<Marker> {
+        Marker::read(&*disk, dir)?
+            .with_context(|| format!("{} is not a backup: it has no {MARKER_FILE}", dir.display()))
+    };
+    // The broker of a served backup holds the lock, but no longer writes the marker.
+    let _lock = (read()?.stage != Stage::Served).then(|| disk.lock(&dir.join(LOCK_FILE))).transpose()?;
+    Marker { is_released: true, ..read()? }.write(&*disk, dir)?;
+    output.info(format_args!(
+        "{} is released: its topics' retention and compaction apply when it is served",
+        dir.display()
+    ));
+    Ok(Exit::Done)
+}

@@ -1,0 +1,157 @@
+//! A backup as the copier's target: a log directory of a standalone node that has never run.
+//!
+//! Every state that a kill or a power cut leaves can be continued and served, because of the order of the writes:
+//!
+//! 1. The catalog and the cluster metadata come before the logs that need them. They have each topic before its
+//!    partitions exist, and a next producer ID and a leader epoch above every batch before it is appended.
+//! 2. Records are synced before the checkpoints, and before the group offsets that point to them.
+//! 3. The list of a run comes last.
+//! 4. Renames that belong together are listed in the marker first, and whoever opens the directory completes them.
+
+mod append;
+mod coordinator_logs;
+mod groups;
+mod logs;
+mod metadata;
+mod old_lines;
+mod opening;
+mod retention;
+mod runs;
+mod store;
+mod topics;
+
+use std::future::ready;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use klamm_cli_base::exit::in_one_line;
+use klamm_storage::Disk;
+use klamm_types::{Boxed, TopicName, TopicPartition};
+use store::Store;
+
+use crate::copier::{
+    Checkpoint, Cut, Description, Fault, Gap, Omission, Position, Prepared, Run, Selection, Target,
+};
+
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// A selected topic that the source does not list has been deleted.
+    pub selection: Selection,
+    /// How long to keep what the source has deleted; `None` is forever.
+    pub keep: Option<Duration>,
+    pub segment_bytes: u64,
+    /// The number of partitions of a new coordinator topic.
+    pub coordinator_partitions: i32,
+    /// How many logs are synced at the same time. A file system commits concurrent syncs together.
+    pub sync_threads: usize,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            selection: Selection::default(),
+            keep: None,
+            segment_bytes: klamm_storage::backup::log_options().segment_bytes,
+            coordinator_partitions: 50,
+            sync_threads: 8,
+        }
+    }
+}
+
+pub struct DirectoryTarget {
+    disk: Arc<dyn Disk>,
+    path: PathBuf,
+    settings: Settings,
+    /// Opened by the first description, so that nothing is created for a source that cannot be reached.
+    store: Option<Store>,
+    /// After a failed write, memory may be ahead of the disk, and only opening the directory again repairs that.
+    failure: Option<String>,
+    on_notice: Box<dyn Fn(String) + Send>,
+}
+
+impl DirectoryTarget {
+    /// Fails if `path` is neither empty nor a backup that can be continued. Writes nothing. `on_notice` is told of topics
+    /// that are renamed or removed.
+    pub fn new(
+        disk: Arc<dyn Disk>,
+        path: &Path,
+        settings: Settings,
+        on_notice: impl Fn(String) + Send + 'static,
+    ) -> anyhow::Result<Self> {
+        opening::check(&*disk, path)?;
+        let on_notice = Box::new(on_notice);
+        Ok(Self { disk, path: path.to_owned(), settings, store: None, failure: None, on_notice })
+    }
+
+    /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
+    /// report.
+    pub fn close(mut self) -> anyhow::Result<Vec<Gap>> {
+        match self.store {
+            Some(_) => self.with_store(Store::close),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    fn with_store<T>(&mut self, work: impl FnOnce(&mut Store) -> anyhow::Result<T>) -> anyhow::Result<T> {
+        if let Some(failure) = &self.failure {
+            anyhow::bail!("{failure}");
+        }
+        let store = self.store.as_mut().context("the backup was not prepared")?;
+        let result = work(store);
+        store.notices.drain(..).for_each(&self.on_notice);
+        result.inspect_err(|error| self.failure = Some(in_one_line(error)))
+    }
+
+    fn open_and_prepare(&mut self, description: &Description) -> anyhow::Result<Prepared> {
+        let cluster_id = description.cluster_id.as_deref().unwrap_or_default();
+        match &self.store {
+            Some(store) => opening::check_source(&store.marker, &self.path, cluster_id)?,
+            None => {
+                let settings = self.settings.clone();
+                self.store =
+                    Some(Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?);
+            }
+        }
+        self.with_store(|store| store.prepare(description))?;
+        Ok(Prepared::default())
+    }
+}
+
+fn permanent(error: &anyhow::Error) -> Fault {
+    Fault::Permanent(in_one_line(error))
+}
+
+impl Target for DirectoryTarget {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>> {
+        Box::pin(ready(self.open_and_prepare(description)))
+    }
+
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>> {
+        Box::pin(ready(self.with_store(|store| {
+            Ok(partitions.iter().map(|it| store.position(it).map_err(|error| permanent(&error))).collect())
+        })))
+    }
+
+    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>> {
+        let written = self.with_store(|store| store.write(runs));
+        Box::pin(ready(written.map(|()| vec![Ok(()); runs.len()])))
+    }
+
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>> {
+        Box::pin(ready(self.with_store(|store| store.cut(cut)).map_err(|error| permanent(&error))))
+    }
+
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>> {
+        let moved = self.with_store(|store| store.set_aside(topic.as_str()));
+        Box::pin(ready(moved.map_err(|error| permanent(&error))))
+    }
+
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>> {
+        Box::pin(ready(self.with_store(|store| store.commit(checkpoint)).map(|()| Vec::new())))
+    }
+}

@@ -1,0 +1,263 @@
+//! Keeps what the source has replaced, as topics named `old.NUMBER.TOPIC`: the whole of a topic that was recreated, or the
+//! end of a partition that diverged.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context as _;
+use klamm_cli_base::backup::{self as lists, Catalog, OldLine};
+use klamm_record::batches;
+use klamm_storage::backup::CATALOG_FILE;
+use klamm_storage::dir_name_for_delete;
+use klamm_storage::disk::Access;
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_types::{Offset, TopicName, TopicPartition, random};
+
+use super::logs::Slot;
+use super::metadata;
+use super::store::{Store, partitions_of};
+use crate::copier::Cut;
+
+const TOPIC_NAME_BYTES_MAX: usize = 249;
+const READ_BYTES: usize = 1 << 20;
+/// The files that replace the catalog and the metadata together with a rename. The next start of a broker lists them as
+/// left over if a crash came first.
+const NEXT_CATALOG: &str = "backup-catalog.next";
+const NEXT_METADATA: &str = "backup-metadata.next";
+
+impl Store {
+    /// Renames a topic whose name now belongs to another one.
+    pub(super) fn set_aside(&mut self, name: &str) -> anyhow::Result<()> {
+        let (old_name, line) = self.new_old_line(name, None);
+        let mut topic = self.topic(name)?.clone();
+        topic.old_line.get_or_insert(line);
+        self.move_topic(name, Some((&old_name, topic)))?;
+        self.notices.push(format!(
+            "topic {name} was recreated at the source; its old records are kept as {old_name}"
+        ));
+        Ok(())
+    }
+
+    pub(super) fn bring_back(&mut self, old_name: &str, name: &str) -> anyhow::Result<()> {
+        let topic = lists::Topic { old_line: None, ..self.topic(old_name)?.clone() };
+        self.move_topic(old_name, Some((name, topic)))?;
+        self.notices.push(format!(
+            "the source's topic {name} has the ID of {old_name}, which is continued as {name}"
+        ));
+        Ok(())
+    }
+
+    fn topic(&self, name: &str) -> anyhow::Result<&lists::Topic> {
+        self.catalog.topics.get(name).with_context(|| format!("the backup has no topic {name}"))
+    }
+
+    fn new_old_line(&self, topic: &str, cut: Option<lists::Cut>) -> (String, OldLine) {
+        let numbers = self.catalog.topics.values().filter_map(|topic| Some(topic.old_line.as_ref()?.number));
+        let mut number = numbers.max().unwrap_or(0);
+        loop {
+            number += 1;
+            let name: String = format!("old.{number}.{topic}").chars().take(TOPIC_NAME_BYTES_MAX).collect();
+            if !self.catalog.topics.contains_key(&name) {
+                let (topic, last_run) = (topic.to_owned(), self.runs.last_number());
+                return (name, OldLine { number, topic, found_ms: self.now_ms, last_run, cut });
+            }
+        }
+    }
+
+    /// Renames or removes a topic: its partitions, the catalog and the metadata change together or not at all.
+    pub(super) fn move_topic(&mut self, name: &str, to: Option<(&str, lists::Topic)>) -> anyhow::Result<()> {
+        self.groups.forget_topic(name);
+        self.write_groups()?;
+        self.logs.sync(self.now_ms)?;
+        let new_name = to.as_ref().map(|(name, _)| TopicName::new(name)).transpose()?;
+        let (mut renames, mut points, mut moved) = (Vec::new(), Vec::new(), Vec::new());
+        for partition in partitions_of(name, self.topic(name)?)? {
+            let (mut point, complete_ms) = self.logs.take(&partition)?;
+            points.push(point.clone());
+            let folder = match &new_name {
+                Some(new_name) => {
+                    point.partition.topic = new_name.clone();
+                    points.push(point.clone());
+                    moved.push((point.clone(), complete_ms));
+                    point.partition.to_string()
+                }
+                None => dir_name_for_delete(&partition, random::id()),
+            };
+            renames.push((PathBuf::from(partition.to_string()), PathBuf::from(folder)));
+        }
+        // With entries for both names, the checkpoints are right before and after the renames.
+        self.logs.write_checkpoints(points)?;
+        let mut catalog = self.catalog.clone();
+        catalog.topics.remove(name);
+        catalog.topics.extend(to.map(|(name, topic)| (name.to_owned(), topic)));
+        self.rename_with_catalog(renames.clone(), catalog)?;
+        for (point, complete_ms) in moved {
+            self.logs.reopen(&point, complete_ms, self.now_ms)?;
+        }
+        self.logs.write_checkpoints(Vec::new())?;
+        for (_, folder) in renames.iter().filter(|_| new_name.is_none()) {
+            let folder = self.path().join(folder);
+            self.disk().remove_dir(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+        }
+        Ok(())
+    }
+
+    fn rename_with_catalog(
+        &mut self,
+        mut renames: Vec<(PathBuf, PathBuf)>,
+        catalog: Catalog,
+    ) -> anyhow::Result<()> {
+        self.replace(Path::new(NEXT_CATALOG), &serde_json::to_vec(&catalog)?)?;
+        self.replace(
+            Path::new(NEXT_METADATA),
+            &metadata::render(&catalog, self.directory.id().unwrap_or_default())?,
+        )?;
+        renames.extend([
+            (NEXT_CATALOG.into(), CATALOG_FILE.into()),
+            (NEXT_METADATA.into(), metadata::snapshot_path()),
+        ]);
+        let (disk, path) = (&*self.directory.context().disk, self.directory.path());
+        self.marker.renames = renames;
+        self.marker.write(disk, path)?;
+        self.marker.finish_renames(disk, path)?;
+        self.catalog = catalog;
+        Ok(())
+    }
+
+    pub(super) fn cut(&mut self, cut: &Cut) -> anyhow::Result<()> {
+        self.logs.sync(self.now_ms)?;
+        let (partition, name) = (&cut.partition, cut.partition.topic.as_str());
+        let slot = self.logs.get_mut(partition)?;
+        let offset = slot.end_after(cut)?;
+        if offset >= slot.log.log_end_offset() {
+            return Ok(());
+        }
+        if slot.is_empty() {
+            return slot.restart_at(offset, self.now_ms);
+        }
+        let topic = self.topic(name)?;
+        let cut = lists::Cut {
+            topic_id: topic.id,
+            partition: partition.partition,
+            offset: offset.0,
+            is_done: false,
+        };
+        let (old_name, line) = self.new_old_line(name, Some(cut));
+        let old_line = lists::Topic {
+            id: random::id(),
+            partitions: partition.partition + 1,
+            replication_factor: topic.replication_factor,
+            settings: topic.settings.clone(),
+            old_line: Some(line),
+            ..lists::Topic::default()
+        };
+        let mut catalog = self.catalog.clone();
+        catalog.topics.insert(old_name, old_line);
+        self.update(catalog)?;
+        self.finish_cuts()
+    }
+
+    /// Moves the records of each unfinished cut to its old line. Every step can be repeated after a crash.
+    pub(super) fn finish_cuts(&mut self) -> anyhow::Result<()> {
+        let unfinished = self.catalog.topics.iter().filter_map(|(name, topic)| {
+            let line = topic.old_line.as_ref()?;
+            Some((name.clone(), line.topic.clone(), line.cut.clone().filter(|cut| !cut.is_done)?))
+        });
+        for (old_name, name, cut) in unfinished.collect::<Vec<_>>() {
+            let [from, to] = [&name, &old_name]
+                .map(|name| TopicName::new(name).map(|it| TopicPartition::new(it, cut.partition)));
+            let (from, to, offset) = (from?, to?, Offset(cut.offset));
+            self.copy_end(&from, &to, offset)?;
+            self.groups.clamp(&from, offset.0);
+            self.write_groups()?;
+            self.truncate(&from, offset)?;
+            let mut catalog = self.catalog.clone();
+            let gaps = catalog.topics.get_mut(&name).map(|topic| {
+                topic
+                    .gaps
+                    .extract_if(.., |gap| gap.partition == cut.partition && gap.start >= offset.0)
+                    .collect()
+            });
+            if let Some(topic) = catalog.topics.get_mut(&old_name) {
+                topic.gaps = gaps.unwrap_or_default();
+                topic.old_line.iter_mut().flat_map(|line| &mut line.cut).for_each(|cut| cut.is_done = true);
+            }
+            self.update(catalog)?;
+            self.notices.push(format!(
+                "{from} is cut at offset {offset}; the records from there on are kept in {to}"
+            ));
+        }
+        Ok(())
+    }
+
+    fn copy_end(&mut self, from: &TopicPartition, to: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
+        let source = self.logs.get(from)?;
+        let (reader, start, end) = (source.reader(), source.start(), source.log.log_end_offset());
+        let (first, is_compacted) =
+            (offset.max(source.log.first_segment_base_offset()), source.log.cleaner_point().is_some());
+        let target = self.logs.get_mut(to)?;
+        if target.is_empty() && first > target.log.log_end_offset() {
+            target.restart_at(first, self.now_ms)?;
+        }
+        if is_compacted {
+            self.logs.note_compacted(std::slice::from_ref(to))?;
+        }
+        let target = self.logs.get_mut(to)?;
+        let mut cursor = reader.cursor(target.log.log_end_offset());
+        while let Some(bytes) = cursor.read(READ_BYTES, end)? {
+            target.append(&bytes, self.now_ms)?;
+        }
+        target.wanted_start = start.min(target.log.log_end_offset());
+        self.logs.sync(self.now_ms)
+    }
+
+    /// The segment that is shortened is first replaced by a copy, so that a hard link to it keeps its records.
+    fn truncate(&mut self, partition: &TopicPartition, offset: Offset) -> anyhow::Result<()> {
+        let log = &self.logs.get(partition)?.log;
+        let (holder, dir) =
+            (log.segment_base_offsets().filter(|base| *base <= offset).last(), log.dir().to_owned());
+        let (point, complete_ms) = self.logs.take(partition)?;
+        for suffix in [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex] {
+            let Some(path) = holder.map(|base| dir.join(file_name(base, suffix))) else { break };
+            self.replace_by_copy(&path).with_context(|| format!("cannot copy {}", path.display()))?;
+        }
+        self.logs.reopen(&point, complete_ms, self.now_ms)?;
+        self.logs.get_mut(partition)?.log.truncate_to(offset, self.now_ms)?;
+        // Closing syncs the shortened files, which a flush skips when nothing was appended.
+        let (point, complete_ms) = self.logs.take(partition)?;
+        self.logs.reopen(&point, complete_ms, self.now_ms)?;
+        self.logs.sync(self.now_ms)
+    }
+
+    fn replace_by_copy(&self, path: &Path) -> std::io::Result<()> {
+        let disk = self.disk();
+        if disk.stat(path)?.is_none() {
+            return Ok(());
+        }
+        let mut draft = path.as_os_str().to_owned();
+        draft.push(".tmp");
+        let (from, to) = (disk.open(path, Access::Read)?, disk.open(draft.as_ref(), Access::Replace)?);
+        klamm_storage::backup::copy_range(&*from, 0..from.len()?, &*to, 0)?;
+        to.sync()?;
+        disk.rename(draft.as_ref(), path)?;
+        disk.sync_dir(path.parent().unwrap_or(path))
+    }
+}
+
+impl Slot {
+    /// Where the log ends after the cut: after a whole batch, because an end inside a hole would not survive reopening.
+    fn end_after(&self, cut: &Cut) -> anyhow::Result<Offset> {
+        let epochs = self.log.leader_epochs().entries();
+        let later = epochs.iter().find(|(epoch, _)| cut.leader_epoch.is_some_and(|last| epoch.0 > last));
+        let offset = later.map_or(cut.offset, |(_, start)| start.0.min(cut.offset));
+        let offset = Offset(offset.max(0));
+        let Some(mut end) = self.log.segment_base_offsets().filter(|base| *base <= offset).last() else {
+            return Ok(offset);
+        };
+        let mut cursor = self.reader().cursor(end);
+        while let Some(bytes) = cursor.read(READ_BYTES, offset)? {
+            let ends = batches(&bytes).map_while(Result::ok).map(|batch| batch.header.next_offset());
+            end = ends.take_while(|next| *next <= offset).last().unwrap_or(end);
+        }
+        Ok(end)
+    }
+}

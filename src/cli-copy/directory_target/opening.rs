@@ -1,0 +1,139 @@
+//! Decides whether a directory may be written as a backup, and opens or formats it.
+
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context as _, bail, ensure};
+use klamm_cli_base::backup::{Backup, Catalog, Run};
+use klamm_storage::backup::{CATALOG_FILE, MARKER_FILE, Marker, Stage};
+use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
+use klamm_storage::disk::create_dir_durably;
+use klamm_storage::{Disk, LogDirectory};
+use klamm_types::{TopicName, random};
+
+use super::coordinator_logs::CoordinatorLogs;
+use super::groups::Groups;
+use super::logs::Logs;
+use super::runs::Runs;
+use super::store::Store;
+use super::{Settings, metadata};
+use crate::copier::Gap;
+
+/// Returns the marker, or `None` for a directory that is missing or empty.
+pub(super) fn check(disk: &dyn Disk, path: &Path) -> anyhow::Result<Option<Marker>> {
+    let dir = path.display();
+    let entries = match disk.list(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        entries => entries.with_context(|| format!("cannot read {dir}"))?,
+    };
+    let Some(marker) = Marker::read(disk, path)? else {
+        let unfinished = format!("{MARKER_FILE}.tmp");
+        let is_empty =
+            entries.iter().all(|it| [LOCK_FILE, "lost+found", &unfinished].contains(&it.name.as_str()));
+        ensure!(is_empty, "{dir} is not a backup and is not empty: name a new or empty directory");
+        return Ok(None);
+    };
+    if marker.stage != Stage::Backup || metadata::has_log(disk, path)? {
+        bail!(
+            "{dir} has been written to since its last backup, by a broker or by a command with -d, and cannot be \
+            continued: back up into a new directory, and serve only copies of it"
+        );
+    }
+    let is_locked = disk.is_locked(&path.join(LOCK_FILE)).with_context(|| format!("cannot lock {dir}"))?;
+    ensure!(!is_locked, "{dir} is in use by another process, probably another backup: wait until it ends");
+    Ok(Some(marker))
+}
+
+pub(super) fn check_source(marker: &Marker, path: &Path, cluster_id: &str) -> anyhow::Result<()> {
+    ensure!(
+        marker.source_cluster_id == cluster_id,
+        "{} is a backup of cluster {}, but this is cluster {cluster_id}: check -b, or back up into a new directory",
+        path.display(),
+        marker.source_cluster_id
+    );
+    Ok(())
+}
+
+impl Store {
+    pub(super) fn open(
+        disk: &Arc<dyn Disk>,
+        path: &Path,
+        settings: Settings,
+        cluster_id: &str,
+        now_ms: i64,
+    ) -> anyhow::Result<Self> {
+        let directory = LogDirectory::open(disk, path)?;
+        let marker = claim(&directory, cluster_id)?;
+        let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
+        let last_run = backup.last_run()?.unwrap_or_default();
+        let (runs, catalog) = (Runs::list(&**disk, path, &backup.run_numbers()?)?, backup.catalog);
+        let mut logs = Logs::open(&directory, &catalog, &settings, now_ms)?;
+        logs.recall_completion(&last_run, &catalog);
+        let mut store = Self {
+            groups: Groups::of(&last_run, &catalog),
+            coordinator_logs: CoordinatorLogs::default(),
+            unreported_gaps: gaps_since(&last_run, &catalog),
+            notices: Vec::new(),
+            settings,
+            directory,
+            marker,
+            catalog,
+            logs,
+            runs,
+            now_ms,
+        };
+        store.write_catalog()?;
+        store.logs.create_missing(&store.catalog, now_ms)?;
+        store.reserve(0, 0)?;
+        store.finish_cuts()?;
+        Ok(store)
+    }
+}
+
+/// Checks the directory again now that it is locked, and writes the files that identify it.
+fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
+    let (disk, path) = (&*directory.context().disk, directory.path());
+    let found = check(disk, path)?;
+    let mut marker = found.clone().unwrap_or_else(|| Marker::new(cluster_id.to_owned()));
+    check_source(&marker, path, cluster_id)?;
+    marker.is_released = false;
+    if found.as_ref() != Some(&marker) {
+        marker.write(disk, path)?;
+    }
+    marker.finish_renames(disk, path)?;
+    if directory.meta().is_none() {
+        let has_catalog = disk.stat(&path.join(CATALOG_FILE))?.is_some();
+        ensure!(!has_catalog, "{} has lost meta.properties: take it from another copy", path.display());
+        // A served backup is a cluster of its own: its logs go on differently from the source's.
+        directory.write_meta(MetaProperties {
+            version: 1,
+            cluster_id: Some(random::id().to_string()),
+            node_id: Some(metadata::NODE_ID),
+            directory_id: Some(random::id()),
+        })?;
+    }
+    let folder = path.join(metadata::folder());
+    create_dir_durably(disk, &folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    directory.sync_entries()?;
+    Ok(marker)
+}
+
+fn gaps_since(run: &Run, catalog: &Catalog) -> Vec<Gap> {
+    let mut gaps = Vec::new();
+    for (name, topic) in catalog.topics.iter().filter(|(_, it)| !it.gaps.is_empty() && it.old_line.is_none())
+    {
+        let Ok(name) = TopicName::new(name) else { continue };
+        let listed = run.catalog.topics.get(name.as_str()).map_or(&[][..], |then| &then.gaps);
+        let is_listed = |gap: &&klamm_cli_base::backup::Gap| {
+            listed.iter().any(|then| (then.partition, then.found_ms) == (gap.partition, gap.found_ms))
+        };
+        gaps.extend(topic.gaps.iter().filter(|gap| !is_listed(gap)).map(|gap| Gap {
+            topic: name.clone(),
+            partition: gap.partition,
+            from: gap.start,
+            to: gap.end,
+        }));
+    }
+    gaps
+}

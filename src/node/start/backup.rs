@@ -1,0 +1,122 @@
+//! Starts a node on a directory that `klamm backup` wrote.
+//!
+//! Its metadata already has a next producer ID and leader epochs above all that its logs hold. What remains is to end
+//! the backup, so that no later run appends to logs that this node has written, and to abort the source's transactions.
+
+use std::path::{Path, PathBuf};
+
+use klamm_config::{BrokerConfig, SecurityProtocol};
+use klamm_metadata::Image;
+use klamm_storage::backup::{Marker, Stage, abort_open_transactions, log_options};
+use klamm_storage::checkpoint::LOCK_FILE;
+use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
+use klamm_types::plural;
+use std::sync::Arc;
+use tracing::warn;
+
+use super::metadata::enforcing;
+use crate::error::StartError;
+
+/// A backup that is ready to be served.
+pub(super) struct OpenedBackup {
+    path: PathBuf,
+    is_released: bool,
+}
+
+/// Completes the renaming of a topic that was interrupted. Until then the partitions contradict the metadata.
+pub(super) fn finish_renames(disk: &dyn Disk, dir: &Path) -> Result<(), StartError> {
+    // Opening the directory reports what is wrong with it.
+    if !Marker::read(disk, dir).is_ok_and(|marker| marker.is_some_and(|marker| !marker.renames.is_empty())) {
+        return Ok(());
+    }
+    let _lock = disk.lock(&dir.join(LOCK_FILE)).map_err(DirectoryError::from)?;
+    Ok(Marker::read(disk, dir)?.map_or(Ok(()), |mut marker| marker.finish_renames(disk, dir))?)
+}
+
+/// `None` if no directory is a backup. Must precede the first write to the metadata log.
+pub(super) fn open(
+    directories: &LogDirectories,
+    image: &Image,
+    now_ms: i64,
+) -> Result<Option<OpenedBackup>, StartError> {
+    let Some(directory) = directories.all().iter().find(|it| it.is_backup()) else { return Ok(None) };
+    let (disk, path) = (&*directory.context().disk, directory.path());
+    let Some(mut marker) = Marker::read(disk, path)? else { return Ok(None) };
+    if marker.stage != Stage::Served {
+        marker.stage = Stage::Opening;
+        marker.write(disk, path)?;
+        warn!(
+            "{} is a backup and is now written to: 'klamm backup' can no longer continue it",
+            path.display()
+        );
+        abort_transactions(directory, image, now_ms)?;
+        marker.stage = Stage::Served;
+        marker.write(disk, path)?;
+    }
+    Ok(Some(OpenedBackup { path: path.to_owned(), is_released: marker.is_released }))
+}
+
+/// Leaves every log closed and checkpointed, as the broker expects to find it.
+fn abort_transactions(directory: &Arc<LogDirectory>, image: &Image, now_ms: i64) -> Result<(), StorageError> {
+    let mut points = Vec::new();
+    for planned in directory.plan(now_ms)? {
+        let partition = planned.partition().clone();
+        let Some(registered) = image.partition(partition.topic.as_str(), partition.partition) else {
+            continue;
+        };
+        let (mut log, _) = planned.open(log_options(), now_ms)?;
+        let aborted = abort_open_transactions(&mut log, registered.epoch(), now_ms).map_err(|error| {
+            StorageError::Refused(format!("cannot abort the open transactions of {partition}: {error}"))
+        })?;
+        for (producer, first) in aborted {
+            warn!(
+                "{partition}: aborted the transaction that producer {producer} had open since offset {first}"
+            );
+        }
+        log.advance_high_watermark(log.log_end_offset());
+        log.close_clean()?;
+        points.push(log.checkpoint());
+    }
+    Checkpoint::ALL.into_iter().try_for_each(|kind| directory.write_checkpoint(kind, &points))
+}
+
+impl OpenedBackup {
+    /// The source's `server.properties` and its users' passwords are not in a backup. `listens` is false for the broker
+    /// inside a command.
+    pub(super) fn configure(&self, config: BrokerConfig, image: &Image, listens: bool) -> BrokerConfig {
+        let (config, kept_in_doubt) = config.with_unknown_file();
+        let dir = self.path.display();
+        if !self.is_released && listens {
+            warn!(
+                "{dir} is a backup: no records are deleted by retention or compaction, and no committed offsets expire. \
+                'klamm backup --release {dir}' ends that"
+            );
+        } else if !kept_in_doubt.is_empty() && listens {
+            warn!(
+                "{dir} was a backup, and its source's server.properties is unknown. Until it is given, klamm deletes no \
+                records by age in topics without settings of their own, and no committed offsets. Give the file with \
+                --config, or the settings with {}",
+                kept_in_doubt.iter().map(|key| format!("--set {key}=…")).collect::<Vec<_>>().join(" ")
+            );
+        }
+        let acls = image.acls().count();
+        if acls > 0 && config.authorizer.is_none() && is_local_and_anonymous(&config, image) {
+            warn!(
+                "the backup's {} not enforced, because it has no users and only this host can connect. --user NAME \
+                enforces them, and so does a listener on another address",
+                plural(acls, "ACL") + if acls == 1 { " is" } else { " are" }
+            );
+            return config;
+        }
+        enforcing(config, acls)
+    }
+}
+
+/// With enforced ACLs, such a node would deny every client.
+fn is_local_and_anonymous(config: &BrokerConfig, image: &Image) -> bool {
+    image.scram_credentials().next().is_none()
+        && config
+            .listeners
+            .iter()
+            .all(|it| it.address.is_local() && it.protocol == SecurityProtocol::Plaintext)
+}
