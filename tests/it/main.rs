@@ -8,6 +8,7 @@ mod admin;
 mod admin_commands;
 mod adoption;
 mod allocation;
+mod backups;
 mod batches;
 mod bounds;
 mod check_command;

@@ -1,0 +1,260 @@
+//! `klamm backup` as a process against a running broker, and the commands that read and serve its directory.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use nix::sys::signal::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::serving::{Said, Serving, klamm, run, send_signal};
+
+const EVERYTHING: &str = "%p %o %T %k %s\n";
+
+struct Scene {
+    source: Serving,
+    backup: TempDir,
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+fn feed(command: &mut Command, input: &str) {
+    let mut child =
+        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+    let ended = child.wait_with_output().unwrap();
+    assert!(ended.status.success(), "{ended:?}");
+}
+
+fn produce(broker: &Serving, line: &str, numbers: std::ops::Range<u32>) {
+    let lines: String = numbers.map(|number| format!("{}:{number}\n", number % 3)).collect();
+    feed(klamm().args(["produce", "-K", ":", "-b", broker.address()]).args(words(line)), &lines);
+}
+
+fn on(dir: &Path, line: &str) -> Said {
+    run(klamm().args(words(line)).arg("-d").arg(dir))
+}
+
+fn sorted(said: Said) -> Vec<String> {
+    let mut lines: Vec<String> = said.well().lines().map(str::to_owned).collect();
+    lines.sort();
+    lines
+}
+
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut all = BTreeMap::new();
+    for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        match path.is_dir() {
+            true => all.extend(files(&path)),
+            false => drop(all.insert(path.clone(), fs::read(&path).unwrap())),
+        }
+    }
+    all
+}
+
+impl Scene {
+    /// The source has 20 records in topic `t`, of which group `g` has read 5.
+    fn new(arguments: &str) -> Self {
+        let arguments = format!("--set group.initial.rebalance.delay.ms=0 --topic t:2 {arguments}");
+        let source = Serving::start(&words(arguments.trim_end()));
+        produce(&source, "t", 0..20);
+        source.ask(&words("consume t -g g -c 5")).well();
+        Self { source, backup: tempfile::tempdir().unwrap() }
+    }
+
+    fn dir(&self) -> &Path {
+        self.backup.path()
+    }
+
+    fn command(&self, flags: &[&str]) -> Command {
+        let mut command = klamm();
+        command.args(["backup", "-b", self.source.address()]).arg(self.dir()).args(flags);
+        command
+    }
+
+    fn back_up(&self, flags: &[&str]) -> Said {
+        run(&mut self.command(flags))
+    }
+
+    fn copy(&self) -> TempDir {
+        let copy = tempfile::tempdir().unwrap();
+        run(Command::new("cp").arg("-a").arg(self.dir().join(".")).arg(copy.path())).well();
+        copy
+    }
+
+    fn saved(&self, topic: &str) -> Vec<String> {
+        sorted(run(klamm().args(["consume", topic, "-e", "-f", EVERYTHING, "-d"]).arg(self.dir())))
+    }
+
+    fn given(&self, topic: &str) -> Vec<String> {
+        sorted(self.source.ask(&["consume", topic, "-e", "-f", EVERYTHING]))
+    }
+
+    #[track_caller]
+    fn assert_sound(&self) {
+        let said = run(klamm().arg("verify").arg(self.dir()));
+        assert!(said.code == Some(0) && !said.out.contains("note:"), "{said:?}");
+    }
+}
+
+#[test]
+fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
+    let scene = Scene::new("--topic _schemas:1,cleanup.policy=compact --topic other:1");
+    scene.source.ask(&words("configs set topic:t retention.ms=1234567")).well();
+    scene.source.ask(&words("quotas set user:bert consumer_byte_rate=1000")).well();
+    scene.back_up(&["t"]).well();
+    let before = files(scene.dir());
+    assert_eq!(scene.saved("t"), scene.given("t"));
+    for line in ["groups export g", "groups lag g --total", "configs get topic:t retention.ms", "quotas list"]
+    {
+        assert_eq!(on(scene.dir(), line).well(), scene.source.ask(&words(line)).well(), "{line}");
+    }
+    let topics = on(scene.dir(), "topics list").well();
+    assert!(topics.contains("_schemas") && !topics.contains("other"), "{topics}");
+    let id = |said: Said| said.json()[0]["id"].as_str().unwrap().to_owned();
+    let describe = "topics describe t --json";
+    assert_eq!(id(on(scene.dir(), describe)), id(scene.source.ask(&words(describe))));
+    for line in [
+        "groups list",
+        "acls list",
+        "users list",
+        "offsets get t",
+        "get t 0",
+        "groups reset g t --to earliest",
+    ] {
+        on(scene.dir(), line);
+        assert!(files(scene.dir()) == before, "{line} has changed the backup");
+    }
+    scene.assert_sound();
+    produce(&scene.source, "t", 20..25);
+    assert_eq!(scene.back_up(&["t", "--json"]).json()[0]["records"], 5);
+    assert_eq!(scene.saved("t"), scene.given("t"));
+}
+
+#[test]
+fn a_served_copy_has_the_groups_and_loses_no_record_of_a_new_producer() {
+    let scene = Scene::new("");
+    scene.back_up(&[]).well();
+    let served = Serving::on(scene.copy(), &words("--set group.initial.rebalance.delay.ms=0"));
+    // The same sequence numbers as the source's first producer, which had the first ID.
+    produce(&served, "t", 0..20);
+    assert_eq!(sorted(served.ask(&words("consume t -e"))).len(), 40);
+    assert_eq!(sorted(served.ask(&words("consume t -g g -e"))).len(), 35);
+    run(klamm().arg("verify").arg(served.dir())).well();
+}
+
+#[test]
+fn a_backup_continues_only_in_its_own_untouched_directory() {
+    let (scene, other) = (Scene::new(""), Serving::start(&[]));
+    let into = |broker: &Serving, dir: &Path| run(klamm().args(["backup", "-b", broker.address()]).arg(dir));
+    assert!(into(&scene.source, other.dir()).failed(1).contains("is not a backup"));
+    scene.back_up(&[]).well();
+    let before = files(scene.dir());
+    assert!(into(&other, scene.dir()).failed(1).contains("is a backup of cluster"));
+    assert!(files(scene.dir()) == before);
+    let written = scene.copy();
+    feed(klamm().args(["produce", "t", "-d"]).arg(written.path()), "one more\n");
+    assert!(into(&scene.source, written.path()).failed(1).contains("has been written to since"));
+    let damaged = scene.copy();
+    fs::remove_dir_all(damaged.path().join("t-0")).unwrap();
+    fs::remove_dir_all(damaged.path().join("t-1")).unwrap();
+    assert!(into(&scene.source, damaged.path()).failed(1).contains("is missing"));
+}
+
+#[test]
+fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
+    let scene = Scene::new("--topic trimmed:1 --topic gone:1");
+    for topic in ["trimmed", "gone"] {
+        produce(&scene.source, topic, 0..4);
+    }
+    scene.back_up(&[]).well();
+    let [old, gone] = ["t", "gone"].map(|topic| scene.given(topic));
+    produce(&scene.source, "trimmed", 4..7);
+    produce(&scene.source, "trimmed", 7..9);
+    for line in
+        ["offsets trim trimmed:0=7 --execute", "topics delete t gone --execute", "topics create t -p 1"]
+    {
+        scene.source.ask(&words(line)).well();
+    }
+    produce(&scene.source, "t", 100..103);
+    let said = scene.back_up(&[]).failed(3);
+    assert!(said.contains("offsets 4 to 6") && said.contains("kept as old.1.t"), "{said}");
+    assert_eq!(
+        [scene.saved("old.1.t"), scene.saved("gone"), scene.saved("t")],
+        [old, gone, scene.given("t")]
+    );
+    assert_eq!(on(scene.dir(), "consume trimmed -e").well(), "0\n1\n2\n3\n7\n8\n");
+    assert!(
+        !on(scene.dir(), "groups list").well().contains("classic"),
+        "the offsets were those of the old topic"
+    );
+    scene.assert_sound();
+    scene.back_up(&["--keep", "1ms"]).well();
+    assert_eq!(on(scene.dir(), "consume trimmed -e").well().lines().last(), Some("8"));
+    let topics = on(scene.dir(), "topics list").well();
+    assert!(!topics.contains("old.1.t") && !topics.contains("gone"), "{topics}");
+    assert_eq!(scene.saved("t"), scene.given("t"));
+    scene.assert_sound();
+}
+
+#[test]
+fn nothing_expires_in_a_backup_until_it_is_released() {
+    let scene = Scene::new("--topic old:1");
+    produce(&scene.source, "old", 0..9);
+    scene.back_up(&[]).well();
+    let copy = scene.copy();
+    let count = || on(copy.path(), "consume old -e").well().lines().count();
+    // Each command that writes ends with retention.
+    on(copy.path(), "configs set topic:old retention.ms=1").well();
+    on(copy.path(), "topics create one").well();
+    assert_eq!(count(), 9);
+    run(klamm().args(["backup", "--release"]).arg(copy.path())).well();
+    on(copy.path(), "topics create two").well();
+    assert_eq!(count(), 0);
+}
+
+#[test]
+fn copied_acls_are_enforced_once_a_served_backup_has_users_or_an_authorizer() {
+    let authorizer = "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let scene = Scene::new(&format!("{authorizer} --set super.users=User:ANONYMOUS"));
+    scene.source.ask(&words("acls allow bert consume topic:t group:g")).well();
+    scene.back_up(&[]).well();
+    assert_eq!(sorted(Serving::on(scene.copy(), &[]).ask(&words("consume t -e"))).len(), 20);
+    Serving::on(scene.copy(), &words(authorizer)).ask(&words("consume t -e")).failed(1);
+    assert_eq!(sorted(on(scene.copy().path(), "acls list")), sorted(scene.source.ask(&words("acls list"))));
+}
+
+#[test]
+fn a_backup_that_follows_excludes_a_second_one_and_resumes_after_a_kill() {
+    let scene = Scene::new("");
+    for (signal, topic) in [(Signal::SIGKILL, "first"), (Signal::SIGTERM, "second")] {
+        let mut command = scene.command(&words("--follow --interval 20ms --json"));
+        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+        let mut rounds = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        rounds.next().unwrap();
+        assert!(scene.back_up(&[]).failed(1).contains("in use"));
+        produce(&scene.source, topic, 0..7);
+        let has_topic = |line: &String| {
+            let round: Value = serde_json::from_str(line).unwrap();
+            round["partitions"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .any(|it| it["topic"] == topic && it["end_offset"] == 7)
+        };
+        rounds.find(has_topic).unwrap();
+        assert_eq!(scene.saved(topic), scene.given(topic));
+        rounds.nth(15).unwrap();
+        send_signal(child.id(), signal);
+        rounds.for_each(drop);
+        assert_eq!(child.wait().unwrap().success(), signal == Signal::SIGTERM);
+    }
+    let lists = files(scene.dir()).into_keys().filter(|path| path.to_string_lossy().contains("backup-run-"));
+    assert!((10..=11).contains(&lists.count()));
+    scene.assert_sound();
+}
