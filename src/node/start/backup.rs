@@ -4,14 +4,14 @@
 //! the backup, so that no later run appends to logs that this node has written, and to abort the source's transactions.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
 use klamm_metadata::Image;
-use klamm_storage::backup::{Marker, Stage, abort_open_transactions, log_options};
+use klamm_storage::backup::{Marker, Stage, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
 use klamm_types::plural;
-use std::sync::Arc;
 use tracing::warn;
 
 use super::metadata::enforcing;
@@ -65,7 +65,7 @@ fn abort_transactions(directory: &Arc<LogDirectory>, image: &Image, now_ms: i64)
             continue;
         };
         let (mut log, _) = planned.open(log_options(), now_ms)?;
-        let aborted = abort_open_transactions(&mut log, registered.epoch(), now_ms).map_err(|error| {
+        let aborted = log.abort_open_transactions(registered.epoch(), now_ms).map_err(|error| {
             StorageError::Refused(format!("cannot abort the open transactions of {partition}: {error}"))
         })?;
         for (producer, first) in aborted {

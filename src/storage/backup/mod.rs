@@ -8,13 +8,10 @@
 //! ```
 //! These are plain files, because Apache Kafka refuses a log directory with a subdirectory that is not a partition.
 
-mod transactions;
-
 use std::path::{Path, PathBuf};
 
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::{Value, json};
-pub use transactions::abort_open_transactions;
 
 use crate::directories::LogDirectories;
 use crate::disk::{Disk, read_small, replace_file};

@@ -31,6 +31,7 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
+    backup: "docs/backup.md",
     broker: "docs/broker.md",
     certificates: "docs/certificates.md",
     cluster: "docs/cluster.md",
