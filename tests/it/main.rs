@@ -71,6 +71,7 @@ mod reading;
 mod reassign_command;
 mod released;
 mod replication;
+mod restore_command;
 mod retention;
 mod rights;
 mod saved_files;

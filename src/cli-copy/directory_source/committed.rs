@@ -145,3 +145,57 @@ impl CommittedRecords {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
+    use klamm_storage::RealDisk;
+    use klamm_storage::reader::LogReader;
+    use klamm_types::{LeaderEpoch, ProducerEpoch, Uuid};
+
+    use super::*;
+
+    /// Each word is a batch: `-` has two plain records, `1` two of that producer's transaction, `1c` commits it and `1a`
+    /// aborts it.
+    fn log_of(dir: &std::path::Path, words: &str, start: i64) -> StoredLog {
+        let (mut file, mut end) = (Vec::new(), Offset::ZERO);
+        for word in words.split(' ') {
+            let (id, epoch) = (word[..1].parse().map(ProducerId), ProducerEpoch(0));
+            let producer = id.map(|id| ProducerState { id, epoch, base_sequence: 0, is_transactional: true });
+            let producer = producer.unwrap_or(ProducerState::NONE);
+            let mut builder = BatchBuilder::new(Compression::NONE).by(producer);
+            builder.append(1, None, None, []);
+            builder.append(1, None, None, []);
+            let (batch, count) = match &word[1..] {
+                "" => (builder.build(), 2),
+                outcome => (BatchBuilder::end_marker(producer.id, epoch, 1, outcome == "c", 0), 1),
+            };
+            let mut batch = batch.unwrap().to_vec();
+            assign_offsets(&mut batch, end, LeaderEpoch(0));
+            file.extend(batch);
+            end = Offset(end.0 + count);
+        }
+        std::fs::write(dir.join("00000000000000000000.log"), file).unwrap();
+        StoredLog::whole(Uuid::ZERO, LogReader::in_dir(RealDisk::new(), dir), Offset(start)..end)
+    }
+
+    #[test]
+    fn only_committed_records_are_numbered_wherever_reading_resumes() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = log_of(dir.path(), "- 1 2 3 1a 1 2a 1c 2 - 2c 1 1a", 1);
+        let committed = [1, 9, 10, 13, 14, 15, 16];
+        for skipped in 0..=committed.len() {
+            let mut records = CommittedRecords::new(&log, [1, 5, 10, 16, 21].map(Offset).into());
+            records.skip_to(skipped as i64).unwrap();
+            let mut offsets = Vec::new();
+            while let Some(record) = records.peek().unwrap() {
+                offsets.push(record.offset.0);
+                records.advance();
+            }
+            assert_eq!(offsets, committed[skipped..]);
+            let totals = records.totals();
+            assert_eq!(totals.numbers.into_values().collect::<Vec<_>>(), [0, 1, 2, 6, 7]);
+            assert_eq!(totals.open, [(ProducerId(3), Offset(6))]);
+        }
+    }
+}
