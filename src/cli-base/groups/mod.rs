@@ -3,6 +3,7 @@
 pub mod requests;
 pub mod stored;
 pub mod stored_shares;
+mod stored_streams;
 mod streams;
 pub mod view;
 

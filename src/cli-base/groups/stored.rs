@@ -16,6 +16,7 @@ use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberM
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
+use super::stored_streams::StoredStreams;
 use super::view::{GroupListing, GroupView, MemberView};
 use crate::directory::{Directory, Finding};
 
@@ -31,11 +32,12 @@ pub struct StoredGroup {
     pub share_offsets: ShareOffsets,
     pub in_flight: Vec<InFlight>,
     classic: Option<GroupMetadataValue>,
-    /// The epoch of a group of type `consumer` or `share`.
+    /// The epoch of a group of type `consumer`, `share` or `streams`.
     epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: BTreeMap<String, MemberView>,
     is_streams: bool,
+    streams: StoredStreams,
 }
 
 #[derive(Debug)]
@@ -185,9 +187,6 @@ impl StoredGroups {
                     (member.epoch, member.assignment) = (Some(value.member_epoch), named);
                 }
             }
-            GroupRecord::StreamsGroupMetadata(key, value) => {
-                self.group(&key.group_id).is_streams = value.is_some();
-            }
             record => self.apply_share(record),
         }
     }
@@ -228,8 +227,28 @@ impl StoredGroups {
                 // This is the only record that Kafka writes for a share group created by a reset.
                 group.is_share |= value.is_some();
             }
-            _ => {}
+            record => self.apply_streams(record),
         }
+    }
+
+    fn apply_streams(&mut self, record: GroupRecord) {
+        let name = match &record {
+            GroupRecord::StreamsGroupMetadata(key, value) => {
+                let group = self.group(&key.group_id);
+                (group.is_streams, group.epoch) = (value.is_some(), value.as_ref().map(|value| value.epoch));
+                return;
+            }
+            GroupRecord::StreamsGroupTargetAssignmentMetadata(key, value) => {
+                self.group(&key.group_id).assignment_epoch =
+                    value.as_ref().map(|value| value.assignment_epoch);
+                return;
+            }
+            GroupRecord::StreamsGroupTopology(key, _) => &key.group_id,
+            GroupRecord::StreamsGroupMemberMetadata(key, _) => &key.group_id,
+            GroupRecord::StreamsGroupCurrentMemberAssignment(key, _) => &key.group_id,
+            _ => return,
+        };
+        self.group(name).streams.apply(record);
     }
 
     fn group(&mut self, name: &str) -> &mut StoredGroup {
@@ -271,6 +290,7 @@ impl StoredGroups {
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
             members: match is_consumer {
+                true if group.is_streams => group.streams.members(),
                 true => group.members.values().cloned().collect(),
                 false => classic.iter().flat_map(|classic| &classic.members).map(classic_member).collect(),
             },
@@ -300,6 +320,7 @@ impl StoredGroup {
     /// The state that its coordinator would report after loading.
     fn state(&self) -> &'static str {
         let has_members = match self.epoch {
+            Some(_) if self.is_streams => !self.streams.members().is_empty(),
             Some(_) => !self.members.is_empty(),
             None => self.classic.as_ref().is_some_and(|classic| !classic.members.is_empty()),
         };
