@@ -95,5 +95,6 @@ mod transaction_simulation;
 mod transactional_partitions;
 mod transcripts;
 mod verify;
+mod verify_against;
 mod verify_directories;
 mod work_command;
