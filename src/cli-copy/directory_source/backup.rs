@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, bail};
 use klamm_cli_base::backup::{self as lists, Backup, Catalog, Run};
 use klamm_cli_base::directory::Directory;
-use klamm_storage::reader::LogReader;
-use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
+use klamm_storage::reader::{DirectoryReader, LogReader};
+use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::log::{Piece, StoredLog};
 use super::{Choice, Contents, StoredTopic, groups_by_topic};
-use crate::copier::{Acl, Gap, Group, GroupKind, GroupOffset, Quota, Topic};
+use crate::copier::{Gap, Group, GroupKind, GroupOffset, Topic};
 
 struct Reader<'a> {
     directory: &'a Directory,
@@ -21,7 +22,8 @@ struct Reader<'a> {
     catalog: &'a Catalog,
     /// The chosen run, or the last one.
     run: &'a Run,
-    last_run: &'a Run,
+    /// The checkpointed log start offsets, which '--keep' moves before it writes its list.
+    starts: BTreeMap<TopicPartition, Offset>,
     groups: BTreeMap<TopicName, Vec<Group>>,
 }
 
@@ -30,24 +32,23 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let chosen = choice.run.map(|number| kept_run(backup, number)).transpose()?;
     let run = chosen.as_ref().unwrap_or(&last_run);
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
-    let reader =
-        Reader { directory, backup, choice, catalog, run, last_run: &last_run, groups: groups_of(run) };
+    let starts =
+        DirectoryReader::open(RealDisk::new(), directory.path())?.checkpoint(LOG_START_OFFSET_FILE)?;
+    let reader = Reader { directory, backup, choice, catalog, run, starts, groups: groups_of(run) };
     let mut contents = Contents {
         cluster_id: Some(backup.marker.source_cluster_id.clone()),
         run: (run.number > 0).then_some((run.number, run.time_ms)),
         topics: Vec::new(),
-        acls: catalog.acls.iter().cloned().map(acl_of).collect(),
-        quotas: catalog
-            .quotas
-            .iter()
-            .cloned()
-            .map(|it| Quota { entity: it.entity, values: it.values })
-            .collect(),
+        acls: catalog.acls.clone(),
+        quotas: catalog.quotas.clone(),
         warnings: run.omissions.iter().map(|omission| format!("in the backup, {omission}")).collect(),
     };
     if run.number == 0 {
         let warning = "no run of the backup has ended, so it has no groups and may lack records";
         contents.warnings.push(warning.to_owned());
+    } else if !run.is_complete {
+        let warning = format!("run {} did not copy all records that the source had at its time", run.number);
+        contents.warnings.push(warning);
     }
     for (name, listed) in &catalog.topics {
         let name = TopicName::new(name)?;
@@ -69,19 +70,6 @@ fn kept_run(backup: &Backup, number: u64) -> anyhow::Result<Run> {
     bail!("the backup has no list of run {number}; it has those of these runs: {}", kept.join(", "))
 }
 
-fn acl_of(acl: lists::Acl) -> Acl {
-    let lists::Acl {
-        resource_type,
-        resource_name,
-        pattern_type,
-        principal,
-        host,
-        operation,
-        permission_type,
-    } = acl;
-    Acl { resource_type, resource_name, pattern_type, principal, host, operation, permission_type }
-}
-
 fn groups_of(run: &Run) -> BTreeMap<TopicName, Vec<Group>> {
     let offset = |it: &lists::GroupOffset| {
         Some(GroupOffset {
@@ -96,7 +84,7 @@ fn groups_of(run: &Run) -> BTreeMap<TopicName, Vec<Group>> {
         name: name.clone(),
         kind: if group.is_share { GroupKind::Share } else { GroupKind::Consumer },
         offsets: group.offsets.iter().filter_map(offset).collect(),
-        settings: BTreeMap::new(),
+        settings: run.catalog.group_settings.get(name).cloned().unwrap_or_default(),
     }))
 }
 
@@ -115,6 +103,7 @@ impl Reader<'_> {
     ) -> anyhow::Result<StoredTopic> {
         let until_ms = self.choice.until_ms_of(name);
         let mut stored = self.topic(name, listed)?;
+        warnings.extend(self.expired(&stored));
         stored.cut(until_ms)?;
         let Some(until_ms) = until_ms else { return Ok(stored) };
         let lines = self
@@ -212,28 +201,36 @@ impl Reader<'_> {
             reader => reader?,
         };
         let (start, end) = (reader.log_start_offset()?, reader.log_end_offset()?);
-        let offsets = listed.map_or(start..end, |listed| Offset(listed.start)..end.max(Offset(listed.end)));
+        let offsets = listed.map_or(start..end, |listed| {
+            self.kept_from(partition, listed.start)..end.max(Offset(listed.end))
+        });
         Ok(StoredLog::whole(id, reader, offsets))
+    }
+
+    fn kept_from(&self, partition: &TopicPartition, offset: i64) -> Offset {
+        self.starts.get(partition).copied().unwrap_or_default().max(Offset(offset))
     }
 
     fn log_of_run(&self, name: &TopicName, id: Uuid, number: i32) -> anyhow::Result<StoredLog> {
         let listed = self.run.offsets_of(name.as_str(), number).unwrap_or_default();
-        let mut pieces = Vec::new();
+        let (mut pieces, mut start) = (Vec::new(), Offset(listed.end));
         for piece in self.backup.pieces(self.run, name.as_str(), number) {
             let partition =
                 piece.dir.file_name().and_then(|name| TopicPartition::from_dir_name(name.to_str()?));
             let partition = partition.with_context(|| format!("{} is no partition", piece.dir.display()))?;
-            let offsets = Offset(piece.offsets.start)..Offset(piece.offsets.end);
-            pieces.push(Piece { reader: self.reader(&partition)?, offsets });
-        }
-        // Later runs may have deleted the oldest records, as they were told to.
-        let now = name_in(self.last_run, id).and_then(|name| self.last_run.offsets_of(name, number));
-        let start = match pieces.first() {
-            Some(first) => {
-                now.map_or(listed.start, |now| now.start.min(first.offsets.end.0)).max(first.offsets.start.0)
+            let offsets = self.kept_from(&partition, piece.offsets.start)..Offset(piece.offsets.end);
+            if !offsets.is_empty() {
+                start = start.min(offsets.start);
+                pieces.push(Piece { reader: self.reader(&partition)?, offsets });
             }
-            None => listed.end,
-        };
-        Ok(StoredLog::new(id, pieces, Offset(start.min(listed.end))..Offset(listed.end)))
+        }
+        Ok(StoredLog::new(id, pieces, start..Offset(listed.end)))
+    }
+
+    /// A warning if later runs have deleted records of the chosen one.
+    fn expired(&self, stored: &StoredTopic) -> Option<String> {
+        let listed = self.run.offsets.get(stored.name().as_str()).filter(|_| self.choice.run.is_some())?;
+        let has_lost = listed.iter().zip(&stored.logs).any(|(then, log)| then.start < log.offsets.start.0);
+        has_lost.then(|| format!("'--keep' has deleted records of topic {} since that run", stored.name()))
     }
 }
