@@ -45,6 +45,7 @@ pages! {
     producing: "docs/producing.md",
     queues: "docs/queues.md",
     recovery: "docs/recovery.md",
+    restore: "docs/restore.md",
     schemas: "docs/schemas.md",
     avro_and_json_schema: "docs/avro-and-json-schema.md",
     security: "docs/security.md",
