@@ -57,6 +57,12 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     all
 }
 
+fn copy_of(dir: &Path) -> TempDir {
+    let copy = tempfile::tempdir().unwrap();
+    run(Command::new("cp").arg("-a").arg(dir.join(".")).arg(copy.path())).well();
+    copy
+}
+
 impl Scene {
     /// The source has 20 records in topic `t`, of which group `g` has read 5.
     fn new(arguments: &str) -> Self {
@@ -82,9 +88,7 @@ impl Scene {
     }
 
     fn copy(&self) -> TempDir {
-        let copy = tempfile::tempdir().unwrap();
-        run(Command::new("cp").arg("-a").arg(self.dir().join(".")).arg(copy.path())).well();
-        copy
+        copy_of(self.dir())
     }
 
     fn saved(&self, topic: &str) -> Vec<String> {
@@ -110,8 +114,7 @@ fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
     scene.back_up(&["t"]).well();
     let before = files(scene.dir());
     assert_eq!(scene.saved("t"), scene.given("t"));
-    for line in ["groups export g", "groups lag g --total", "configs get topic:t retention.ms", "quotas list"]
-    {
+    for line in ["groups export g", "offsets get t", "configs get topic:t retention.ms", "quotas list"] {
         assert_eq!(on(scene.dir(), line).well(), scene.source.ask(&words(line)).well(), "{line}");
     }
     let topics = on(scene.dir(), "topics list").well();
@@ -123,7 +126,7 @@ fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
         "groups list",
         "acls list",
         "users list",
-        "offsets get t",
+        "groups lag g",
         "get t 0",
         "groups reset g t --to earliest",
     ] {
@@ -203,19 +206,62 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
 }
 
 #[test]
+fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
+    let mut scene = Scene::new("--topic u:1");
+    produce(&scene.source, "u", 0..3);
+    let lagging_replica = copy_of(scene.source.dir());
+    produce(&scene.source, "u", 3..6);
+    scene.source.ask(&words("consume u -g reader -e")).well();
+    scene.back_up(&[]).well();
+    let (before, segment) = (scene.saved("u"), scene.dir().join("u-0/00000000000000000000.log"));
+    let (link, bytes) = (lagging_replica.path().join("link"), fs::read(&segment).unwrap());
+    fs::hard_link(&segment, &link).unwrap();
+    scene.source = Serving::on(lagging_replica, &[]);
+    produce(&scene.source, "u", 10..15);
+    let said = scene.back_up(&[]).failed(1);
+    assert!(said.contains("offsets 3 to 5") && said.contains("--cut"), "{said}");
+    assert_eq!(scene.saved("u"), before);
+    scene.back_up(&["--cut"]).well();
+    assert_eq!([scene.saved("u"), scene.saved("old.1.u")], [scene.given("u"), before[3..].to_vec()]);
+    assert_eq!(fs::read(&link).unwrap(), bytes);
+    assert_eq!(on(scene.copy().path(), "consume u -g reader -e").well(), "10\n11\n12\n13\n14\n");
+    scene.assert_sound();
+}
+
+#[test]
+fn a_share_group_continues_on_a_copy() {
+    let scene = Scene::new("--topic jobs:1");
+    produce(&scene.source, "jobs", 0..4);
+    let work = |broker: &Serving| {
+        run(klamm().args(["work", "-b", broker.address()]).args(words("jobs -g workers -e -- cat")))
+    };
+    assert_eq!(work(&scene.source).well(), "0\n1\n2\n3\n");
+    produce(&scene.source, "jobs", 4..7);
+    scene.back_up(&[]).well();
+    assert_eq!(
+        on(scene.dir(), "groups export workers").well(),
+        scene.source.ask(&words("groups export workers")).well()
+    );
+    assert_eq!(work(&Serving::on(scene.copy(), &[])).well(), "4\n5\n6\n");
+}
+
+#[test]
 fn nothing_expires_in_a_backup_until_it_is_released() {
-    let scene = Scene::new("--topic old:1");
+    let scene = Scene::new("--topic old:1 --topic keyed:1,cleanup.policy=compact,segment.ms=1");
     produce(&scene.source, "old", 0..9);
+    produce(&scene.source, "keyed", 0..9);
     scene.back_up(&[]).well();
     let copy = scene.copy();
-    let count = || on(copy.path(), "consume old -e").well().lines().count();
-    // Each command that writes ends with retention.
+    let count =
+        || ["consume old -e", "consume keyed -e"].map(|line| on(copy.path(), line).well().lines().count());
+    // Each command that writes ends with retention and compaction.
+    feed(klamm().args(words("produce keyed -K : -d")).arg(copy.path()), "in:a new segment\n");
     on(copy.path(), "configs set topic:old retention.ms=1").well();
     on(copy.path(), "topics create one").well();
-    assert_eq!(count(), 9);
+    assert_eq!(count(), [9, 10]);
     run(klamm().args(["backup", "--release"]).arg(copy.path())).well();
     on(copy.path(), "topics create two").well();
-    assert_eq!(count(), 0);
+    assert_eq!(count(), [0, 4]);
 }
 
 #[test]

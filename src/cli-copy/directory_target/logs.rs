@@ -87,8 +87,6 @@ impl Logs {
             log.assign_topic_id(*id)?;
             logs.slots.insert(log.partition().clone(), Slot::new(log));
         }
-        // This also drops the checkpoint entries of partitions that were renamed just before a crash.
-        logs.sync(now_ms)?;
         Ok(logs)
     }
 

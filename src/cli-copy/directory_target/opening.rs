@@ -84,6 +84,8 @@ impl Store {
             now_ms,
         };
         store.write_catalog()?;
+        // This also drops the checkpoint entries of partitions that were renamed just before a crash.
+        store.logs.sync(now_ms)?;
         store.logs.create_missing(&store.catalog, now_ms)?;
         store.reserve(0, 0)?;
         store.finish_cuts()?;

@@ -161,7 +161,7 @@ def opened_by_kafka(world: World, copy: Copy) -> None:
     kafka.kill()
 
 
-def run(world: World, book: Book) -> None:
+def cases(book: Book, world: World) -> None:
     if not world.has("klamm"):
         return
     for source in world.some(SOURCES, 1):
