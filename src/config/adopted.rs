@@ -49,11 +49,15 @@ impl BrokerConfig {
 
     /// Rebuilds with other layers. The existing values are valid, and tests cover the inserted ones.
     pub(super) fn rebuilt(&self, layers: BrokerLayers) -> Option<Self> {
-        let mut built = Self::build(layers).ok()?;
+        self.try_rebuilt(layers).ok()
+    }
+
+    pub(super) fn try_rebuilt(&self, layers: BrokerLayers) -> Result<Self, super::error::ConfigError> {
+        let mut built = Self::build(layers)?;
         built.log_dirs.clone_from(&self.log_dirs);
         built.metadata_log_dir.clone_from(&self.metadata_log_dir);
         built.cluster_id.clone_from(&self.cluster_id);
-        Some(built)
+        Ok(built)
     }
 }
 

@@ -56,6 +56,8 @@ pub(super) struct BrokerLayers {
     pub fixed: BTreeMap<String, String>,
     /// There was a file.
     pub has_file: bool,
+    /// Other nodes may connect, even if this one is configured as the only voter.
+    pub accepts_nodes: bool,
     /// Dynamic, for all brokers.
     pub cluster: BTreeMap<String, String>,
     /// Dynamic, for this broker.

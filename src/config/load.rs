@@ -91,6 +91,7 @@ impl BrokerConfig {
             config.log_dirs = layers.dirs.into_iter().filter(|dir| seen.insert(dir.clone())).collect();
         }
         config.cluster_id = layers.cluster_id;
+        config.check_cordoned_log_dirs()?;
         let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect();
         ineffective::report(&config, &given, has_users, &mut warnings);
         Ok((config, warnings))
@@ -196,8 +197,9 @@ fn add_flags(
 ) -> Result<(), ConfigError> {
     if let Some(quorum) = quorum {
         let node_id = fixed.get("node.id").or_else(|| fixed.get("broker.id")).and_then(|id| id.parse().ok());
-        let listeners = fixed.get("listeners").cloned().unwrap_or_else(|| default_text("listeners"));
-        fixed.extend(quorum::from_flag(quorum, node_id, &listeners)?);
+        let given = |name: &str| fixed.get(name).map(String::as_str);
+        let settings = quorum::from_flag(quorum, node_id, given("listeners"), given("process.roles"))?;
+        fixed.extend(settings);
     }
     fixed.extend(from_flags((listen, protocol), advertise, fixed)?);
     // An empty value only served to override the file's.

@@ -17,6 +17,8 @@ pub struct MetadataLogConfig {
     pub max_retention_bytes: i64,
     /// `metadata.max.retention.ms`; negative means no limit.
     pub max_retention_ms: i64,
+    /// `metadata.max.idle.interval.ms`; 0 disables no-op records.
+    pub max_idle_interval_ms: i64,
 }
 
 impl MetadataLogConfig {
@@ -28,6 +30,7 @@ impl MetadataLogConfig {
             max_snapshot_interval_ms: layers.integer("metadata.log.max.snapshot.interval.ms")?,
             max_retention_bytes: layers.integer("metadata.max.retention.bytes")?,
             max_retention_ms: layers.integer("metadata.max.retention.ms")?,
+            max_idle_interval_ms: layers.integer("metadata.max.idle.interval.ms")?,
         })
     }
 }

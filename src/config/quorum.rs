@@ -1,5 +1,6 @@
 //! The controller quorum's settings: voters, bootstrap servers and timeouts.
 
+use super::broker::{BrokerConfig, default_text};
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::listeners::{ListenAddress, Listener};
@@ -41,6 +42,20 @@ pub struct QuorumConfig {
     pub fetch_snapshot_bytes_max: usize,
 }
 
+impl BrokerConfig {
+    /// The configuration with which a standalone node opens its controller listener, so that other nodes can join it.
+    /// Fails if it lacks a setting that it needs to connect to them.
+    pub fn accepting_nodes(&self) -> Result<Self, ConfigError> {
+        self.try_rebuilt(BrokerLayers { accepts_nodes: true, ..self.layers().clone() })
+    }
+
+    /// Whether the configuration names no other node, so that only the metadata can show if there are any.
+    #[must_use]
+    pub fn may_run_alone(&self) -> bool {
+        self.quorum.is_none() || self.layers().accepts_nodes
+    }
+}
+
 impl QuorumConfig {
     /// `None` for a standalone node: no voters are configured, or only itself.
     pub(super) fn resolve(
@@ -70,7 +85,7 @@ impl QuorumConfig {
             && voters.iter().all(|(id, _)| is_own(*id))
             && bootstrap.len() <= 1
             && (voters.len() == 1 || bootstrap.iter().all(own_port));
-        if is_standalone {
+        if is_standalone && !layers.accepts_nodes {
             return Ok(None);
         }
         if is_controller && !listeners.iter().any(|listener| listener.controller) {
@@ -142,11 +157,13 @@ fn parse_address(text: &str) -> Option<ControllerAddress> {
     (!host.is_empty()).then(|| ControllerAddress { host: host.to_owned(), port })
 }
 
-/// Translates `--quorum ID@HOST:PORT,…` into keys. The node's own entry becomes its controller listener.
+/// Translates `--quorum ID@HOST:PORT,…` into keys. The node's own entry becomes its controller listener. `roles` is
+/// `process.roles`, if it is set.
 pub(super) fn from_flag(
     quorum: &str,
     node_id: Option<i32>,
-    listeners: &str,
+    listeners: Option<&str>,
+    roles: Option<&str>,
 ) -> Result<Vec<(String, String)>, ConfigError> {
     let entries: Vec<&str> = quorum.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
     let voters: Vec<(i32, ControllerAddress)> = entries
@@ -161,13 +178,28 @@ pub(super) fn from_flag(
         ("controller.quorum.voters".to_owned(), entries.join(",")),
         ("controller.listener.names".to_owned(), "CONTROLLER".to_owned()),
     ];
-    let roles = if own.is_some() { "broker,controller" } else { "broker" };
-    settings.push(("process.roles".to_owned(), roles.to_owned()));
+    let has_role =
+        |wanted: &str| roles.is_none_or(|roles| roles.split(',').any(|role| role.trim() == wanted));
+    let is_broker = has_role("broker");
+    let effective = match (own.is_some(), is_broker) {
+        (true, true) => "broker,controller",
+        (true, false) => "controller",
+        (false, true) => "broker",
+        (false, false) => {
+            return Err(ConfigError::Conflict(format!(
+                "process.roles=controller, but --quorum {quorum} does not include node {node_id}"
+            )));
+        }
+    };
+    settings.push(("process.roles".to_owned(), effective.to_owned()));
     if let Some((_, address)) = own {
         let host =
             if address.host.contains(':') { format!("[{}]", address.host) } else { address.host.clone() };
-        let listeners = format!("{listeners},CONTROLLER://{host}:{}", address.port);
-        settings.push(("listeners".to_owned(), listeners));
+        let default = is_broker.then(|| default_text("listeners"));
+        let listeners = listeners.map(str::to_owned).or(default).into_iter();
+        let listeners: Vec<String> =
+            listeners.chain([format!("CONTROLLER://{host}:{}", address.port)]).collect();
+        settings.push(("listeners".to_owned(), listeners.join(",")));
     }
     Ok(settings)
 }
@@ -177,17 +209,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_flag_keeps_a_node_that_is_only_a_controller() {
+        let settings = from_flag("1@a:1,2@b:2", Some(2), None, Some("controller")).unwrap();
+        assert!(settings.contains(&("process.roles".to_owned(), "controller".to_owned())));
+        assert!(settings.contains(&("listeners".to_owned(), "CONTROLLER://b:2".to_owned())));
+        assert!(from_flag("1@a:1,2@b:2", Some(3), None, Some("controller")).is_err());
+    }
+
+    #[test]
     fn the_nodes_own_entry_is_its_controller_listener() {
-        let settings = from_flag("1@a:1, 2@[::1]:2", Some(2), "PLAINTEXT://h:9").unwrap();
+        let settings = from_flag("1@a:1, 2@[::1]:2", Some(2), Some("PLAINTEXT://h:9"), None).unwrap();
         let of = |name: &str| settings.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
         assert_eq!(of("controller.quorum.voters"), Some("1@a:1,2@[::1]:2"));
         assert_eq!(of("listeners"), Some("PLAINTEXT://h:9,CONTROLLER://[::1]:2"));
         assert_eq!(of("process.roles"), Some("broker,controller"));
-        let observer = from_flag("1@a:1", Some(7), "PLAINTEXT://h:9").unwrap();
+        let observer = from_flag("1@a:1", Some(7), Some("PLAINTEXT://h:9"), None).unwrap();
         assert!(observer.iter().any(|(key, value)| key == "process.roles" && value == "broker"));
         assert!(observer.iter().all(|(key, _)| key != "listeners"));
         for (quorum, node) in [("1@a", Some(1)), ("a:1", Some(1)), ("-1@a:1", Some(1)), ("1@a:1", None)] {
-            assert!(from_flag(quorum, node, "PLAINTEXT://h:9").is_err(), "{quorum}");
+            assert!(from_flag(quorum, node, Some("PLAINTEXT://h:9"), None).is_err(), "{quorum}");
         }
     }
 }

@@ -25,7 +25,6 @@ pub(super) const SASL: &str = "SASL";
 
 // Unsupported features; each completes "klamm does not support … yet".
 const AUTHORIZERS: &str = "other authorizers";
-const CORDONED: &str = "cordoned log directories";
 const JAVA_CLASS: &str = "Java classes";
 const STREAMS_ASSIGNORS: &str = "streams assignors other than sticky";
 const TIERED: &str = "tiered storage";
@@ -36,7 +35,6 @@ const BUFFERS: &str = "the operating system sizes the socket buffers between nod
 const CONTROLLER_RETRIES: &str = "klamm retries a request to the controller until that request times out";
 const BATCHED: &str = "klamm batches the records that arrived during the previous write";
 const MOVES: &str = "a replica move is throttled after each chunk that it copies";
-const NO_OPS: &str = "an idle quorum writes nothing";
 const REPORTED_UNTIL_ACKED: &str =
     "a broker reports the directories of its replicas until the controller acknowledges them";
 const NO_WARMUPS: &str = "the sticky assignor assigns no warm-up tasks";
@@ -240,8 +238,8 @@ pub static KEYS: &[ConfigKey] = &[
         "The duration of one sample of `controller_mutation_rate`."),
     broker("controller.socket.timeout.ms", Int, is("30000"), Any, Medium, ReadOnly, NoEffect(CONTROLLER_RETRIES),
         "The socket timeout of a broker's requests to the controller."),
-    broker("cordoned.log.dirs", List, is(""), Any, Medium, PerBroker, RejectedUntil(CORDONED),
-        "Log directories on which no new partitions are placed."),
+    broker("cordoned.log.dirs", List, is(""), Any, Medium, PerBroker, Applies,
+        "The entries of log.dirs on which no new replicas are placed, or * for all of them."),
     broker("create.topic.policy.class.name", Class, NULL, Any, Low, ReadOnly, RejectedUntil(JAVA_CLASS),
         "A Java class that can reject topic creation."),
     broker("default.replication.factor", Int, is("1"), Any, Medium, ReadOnly, Applies,
@@ -546,8 +544,8 @@ pub static KEYS: &[ConfigKey] = &[
         "The size at which a segment of the metadata log is rolled."),
     broker("metadata.log.segment.ms", Long, is("604800000"), Any, High, ReadOnly, Applies,
         "The age at which a segment of the metadata log is rolled."),
-    broker("metadata.max.idle.interval.ms", Int, is("500"), AtLeast(0), Low, ReadOnly, NoEffect(NO_OPS),
-        "How often the active controller writes a no-op record for the nodes that fetch the metadata log."),
+    broker("metadata.max.idle.interval.ms", Int, is("500"), AtLeast(0), Low, ReadOnly, MultiNodeOnly,
+        "How long the metadata log may be idle before the active controller writes a no-op record; 0 for never."),
     broker("metadata.max.retention.bytes", Long, is("104857600"), Any, High, ReadOnly, Applies,
         "How much of the metadata log is retained once a snapshot covers it."),
     broker("metadata.max.retention.ms", Long, is("604800000"), Any, High, ReadOnly, Applies,

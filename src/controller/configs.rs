@@ -410,6 +410,7 @@ fn check_broker_settings(
         }
     }
     check_elr(context, is_default, named, after)?;
+    super::cordons::check_config(context, resource, after)?;
     let settings = |resource| context.image().configs(&resource);
     let cluster = settings(ConfigResource::cluster_default());
     let own = if is_default { ConfigResource::broker(context.node_id) } else { resource.clone() };

@@ -13,6 +13,7 @@ use klamm_security::authorization::Operation;
 use klamm_types::Uuid;
 
 use super::envelope::Client;
+use super::features::QuorumFeatures;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
 
@@ -100,6 +101,7 @@ pub(super) struct Context<'a> {
     pub next_start: &'a mut usize,
     pub sessions: &'a mut BrokerSessions,
     pub mutations: &'a mut MutationQuotas,
+    pub quorum: &'a mut QuorumFeatures,
     /// Monotonic time.
     pub elapsed_ms: i64,
     /// The offset of the decision's first record.
@@ -109,6 +111,8 @@ pub(super) struct Context<'a> {
     pub authorization: Authorization,
     /// `None` for internal requests.
     pub client: Option<Arc<Client>>,
+    /// The client sent the request to the controller listener, so no broker has checked it.
+    pub is_direct: bool,
     /// How long the client is throttled for exceeding its mutation quota.
     pub throttle_time_ms: i32,
 }

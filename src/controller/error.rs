@@ -51,16 +51,6 @@ pub enum ControllerError {
         file: PathBuf,
         brokers: Vec<i32>,
     },
-    /// A standalone node found an open metadata transaction.
-    #[error(
-        "{}: the metadata log ends with an open transaction; start Apache Kafka on the directory once to complete \
-        it, and stop it again",
-        file.display()
-    )]
-    UnfinishedTransaction {
-        /// The metadata log directory.
-        file: PathBuf,
-    },
     /// Topics have records in tiered storage, which klamm cannot read and Kafka would delete on reopening the
     /// directory.
     #[error(

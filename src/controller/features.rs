@@ -1,13 +1,17 @@
 //! UpdateFeatures: the cluster's finalized feature levels.
 //!
-//! A level is accepted only if every registered broker and controller supports it. As in Kafka, `metadata.version` can
-//! be downgraded only across levels that change no records, even if an unsafe downgrade is requested. `kraft.version`
-//! belongs to the quorum: requesting its current level is a no-op, and any other level is rejected.
+//! A level is accepted only if every broker and controller supports it, and the features that it depends on are high
+//! enough. As in Kafka, `metadata.version` can be downgraded only across levels that change no records, even if an
+//! unsafe downgrade is requested. `kraft.version` can only be upgraded, and the quorum writes its records.
 
-use klamm_metadata::record::LEVELS;
-use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
+use std::cmp::Ordering;
+
+use klamm_metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_ELIGIBLE_REPLICAS, LEVELS};
+use klamm_metadata::{ConfigResourceType, Image, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
+use klamm_protocol::messages::no_op_record::NoOpRecord;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use klamm_protocol::messages::update_features_response::{UpdatableFeatureResult, UpdateFeaturesResponse};
 
@@ -18,14 +22,24 @@ const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
 const UNSAFE_DOWNGRADE: i8 = 3;
 const ELIGIBLE: &str = "eligible.leader.replicas.version";
+const MIN_ISR: &str = "min.insync.replicas";
 /// The levels of `metadata.version` whose records differ from those of the level below.
 const LEVELS_WITH_OTHER_RECORDS: &[i16] = &[8, 11, 13, 14, 15, 17, 23, 30, 32, 33];
 
-/// The request is atomic. `kraft_version` is the quorum's current level.
+/// What UpdateFeatures needs to know about the quorum.
+#[derive(Clone, Debug, Default)]
+pub(super) struct QuorumFeatures {
+    pub voters: Vec<i32>,
+    /// A decision raises it to have the quorum upgraded.
+    pub kraft_version: i16,
+    /// A static voter that has not told the leader that it supports `kraft.version` 1.
+    pub unready_voter: Option<i32>,
+}
+
+/// The request is atomic.
 pub(super) fn update(
     context: &mut Context<'_>,
     request: &UpdateFeaturesRequest,
-    kraft_version: i16,
 ) -> Decision<UpdateFeaturesResponse> {
     let twice = repeated(request.feature_updates.iter().map(|update| update.feature.as_str()));
     let mut response = UpdateFeaturesResponse::default();
@@ -39,7 +53,7 @@ pub(super) fn update(
                 "The feature appears more than once in the request.",
             ))
         } else {
-            check(context.image(), update, kraft_version).map(|changes| (changes, update))
+            check(context, request, update).map(|changes| (changes, update))
         };
         match outcome {
             Ok((true, update)) => records.extend(records_of(context, update)),
@@ -63,28 +77,57 @@ pub(super) fn update(
         response.reject(&rejection);
         records.clear();
     }
+    let kraft = request.feature_updates.iter().find(|update| *update.feature == *KRAFT_FEATURE.0);
+    if let Some(update) = kraft.filter(|_| !records.is_empty()) {
+        context.quorum.kraft_version = update.max_version_level;
+    }
     Decision { records, response }
 }
 
 fn records_of(context: &Context<'_>, update: &FeatureUpdateKey) -> Vec<MetadataRecord> {
-    let record = FeatureLevelRecord {
+    if *update.feature == *KRAFT_FEATURE.0 {
+        // The response waits for this record's append, which includes the quorum's control records.
+        return vec![NoOpRecord::default().into()];
+    }
+    let enables_elr = *update.feature == *ELIGIBLE && update.max_version_level > 0;
+    let mut records = if enables_elr { min_isr_records(context) } else { Vec::new() };
+    records.push(MetadataRecord::from(FeatureLevelRecord {
         name: update.feature.clone(),
         feature_level: update.max_version_level,
         ..FeatureLevelRecord::default()
-    };
-    let mut records = vec![MetadataRecord::from(record)];
-    // ELR requires a cluster-level min.insync.replicas.
-    if *update.feature == *ELIGIBLE && update.max_version_level > 0 {
-        let default = klamm_metadata::ConfigResource::cluster_default();
-        if !context.image().configs(&default).contains_key("min.insync.replicas") {
-            records.push(min_isr_record(context.config.topic_defaults.min_insync_replicas));
-        }
-    }
+    }));
     records
 }
 
-/// Validates an update and returns whether it changes the level.
-fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result<bool, Rejection> {
+/// With ELR the controller must know the `min.insync.replicas` that each leader applies, so it is set for the cluster
+/// and removed from single brokers.
+fn min_isr_records(context: &Context<'_>) -> Vec<MetadataRecord> {
+    let image = context.image();
+    let (default, of_brokers): (Vec<_>, Vec<_>) = image
+        .config_resources()
+        .filter(|resource| resource.kind() == Some(ConfigResourceType::Broker))
+        .filter(|resource| image.configs(resource).contains_key(MIN_ISR))
+        .partition(|resource| resource.name.is_empty());
+    let added = default.is_empty().then(|| min_isr_record(context.config.topic_defaults.min_insync_replicas));
+    let removed = of_brokers.into_iter().map(|resource| {
+        MetadataRecord::from(ConfigRecord {
+            resource_type: resource.type_id,
+            resource_name: resource.name.as_str().into(),
+            name: MIN_ISR.into(),
+            value: None,
+            ..ConfigRecord::default()
+        })
+    });
+    added.into_iter().chain(removed).collect()
+}
+
+/// Validates one update of `request` and returns whether it changes the level.
+fn check(
+    context: &Context<'_>,
+    request: &UpdateFeaturesRequest,
+    update: &FeatureUpdateKey,
+) -> Result<bool, Rejection> {
+    let image = context.image();
     let (name, level) = (update.feature.as_str(), update.max_version_level);
     let reject = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
@@ -99,34 +142,50 @@ fn check(image: &Image, update: &FeatureUpdateKey, kraft_version: i16) -> Result
         return reject("The controller does not support the given upgrade type.".to_owned());
     }
     let is_quorums = name == KRAFT_FEATURE.0;
-    let current = if is_quorums { kraft_version } else { image.feature(name) };
+    let current = if is_quorums { context.quorum.kraft_version } else { image.feature(name) };
     if level < 0 {
         return reject("A feature level must not be negative.".to_owned());
     }
     if let Some(why) = unsupported(image, name, level) {
         return reject(why);
     }
-    match (level.cmp(&current), kind) {
-        (std::cmp::Ordering::Less, UPGRADE) => {
-            reject("This is a downgrade, which the upgrade type does not allow.".to_owned())
+    let why = match (level.cmp(&current), kind) {
+        (Ordering::Equal, _) => return Ok(false),
+        (Ordering::Less, UPGRADE) => Some("This is a downgrade, which the upgrade type does not allow.".to_owned()),
+        (Ordering::Greater, SAFE_DOWNGRADE | UNSAFE_DOWNGRADE) => {
+            Some("This is an upgrade, but the request asks for a downgrade.".to_owned())
         }
-        (std::cmp::Ordering::Greater, SAFE_DOWNGRADE | UNSAFE_DOWNGRADE) => {
-            reject("This is an upgrade, but the request asks for a downgrade.".to_owned())
+        (Ordering::Less, _) if is_quorums => Some("kraft.version cannot be downgraded.".to_owned()),
+        (Ordering::Greater, _) if is_quorums => context.quorum.unready_voter.map(|id| {
+            format!(
+                "Voter {id} has not reported to the leader that it supports this level. Check that it is running, and \
+                upgrade it if it is older than Apache Kafka 4.1 or this version of klamm."
+            )
+        }),
+        (Ordering::Less, _) if name == METADATA_VERSION && !keeps_records(current, level) => {
+            Some("Metadata would be lost, because the lower level has no records for it.".to_owned())
         }
-        (std::cmp::Ordering::Less, _) if is_quorums => {
-            reject("kraft.version cannot be downgraded.".to_owned())
-        }
-        (std::cmp::Ordering::Greater, _) if is_quorums => reject(
-            "The voters of this quorum come from controller.quorum.voters. klamm cannot move them into the metadata \
-            log of an existing cluster."
-                .to_owned(),
-        ),
-        (std::cmp::Ordering::Less, _) if name == METADATA_VERSION => match keeps_records(current, level) {
-            true => Ok(true),
-            false => reject("Metadata would be lost, because the lower level has no records for it.".to_owned()),
-        },
-        (order, _) => Ok(order != std::cmp::Ordering::Equal),
-    }
+        (Ordering::Greater, _) if name == ELIGIBLE => (proposed(image, request) < LEVEL_ELIGIBLE_REPLICAS)
+            .then(|| format!("It depends on {METADATA_VERSION} level {LEVEL_ELIGIBLE_REPLICAS}; upgrade that first.")),
+        _ => None,
+    };
+    why.or_else(|| unregistered_voter(context)).map_or(Ok(true), reject)
+}
+
+/// The `metadata.version` after the request.
+fn proposed(image: &Image, request: &UpdateFeaturesRequest) -> i16 {
+    let update = request.feature_updates.iter().find(|update| *update.feature == *METADATA_VERSION);
+    update.map_or_else(|| image.feature(METADATA_VERSION), |update| update.max_version_level)
+}
+
+/// Only its registration says which levels a voter supports.
+fn unregistered_voter(context: &Context<'_>) -> Option<String> {
+    let image = context.image();
+    let is_unknown = |id: &&i32| **id != context.node_id && !image.controllers().contains_key(id);
+    let id = context.quorum.voters.iter().find(is_unknown)?;
+    (image.feature(METADATA_VERSION) >= LEVEL_CONTROLLER_REGISTRATION).then(|| {
+        format!("Controller {id} has not registered, and may not support it. Check that it is running.")
+    })
 }
 
 fn keeps_records(from: i16, to: i16) -> bool {

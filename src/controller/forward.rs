@@ -1,8 +1,10 @@
-//! Routes requests to the active controller: to the controller thread if this node is active, otherwise over one
-//! connection to the active controller's listener. If there is no active controller, or it changes, a request is
+//! Routes requests to the active controller: to the controller thread if this node is active, otherwise to the
+//! active controller's listener. If there is no active controller, or it changes, a request is
 //! retried until it times out with NOT_CONTROLLER.
 
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,10 +29,13 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-/// The connection to the active controller.
+type Slot = Arc<tokio::sync::Mutex<Option<(Endpoint, Connection)>>>;
+
+/// The connections to the active controller: one for each API that this node calls, where all clients' requests count as
+/// Envelope. Apache Kafka handles a connection's requests one at a time, so a slow one would hold up the heartbeats.
 pub(super) struct Channel {
     options: ConnectionOptions,
-    connection: tokio::sync::Mutex<Option<(Endpoint, Connection)>>,
+    connections: parking_lot::Mutex<HashMap<ApiKey, Slot>>,
 }
 
 impl std::fmt::Debug for Channel {
@@ -48,15 +53,16 @@ impl Channel {
             clock,
             ..calls
         };
-        Arc::new(Self { options, connection: tokio::sync::Mutex::new(None) })
+        Arc::new(Self { options, connections: parking_lot::Mutex::default() })
     }
 
     pub(super) fn clock(&self) -> &Arc<dyn Clock> {
         &self.options.clock
     }
 
-    async fn connection(&self, to: &Endpoint) -> Result<Connection, ConnectionError> {
-        let mut known = self.connection.lock().await;
+    async fn connection(&self, to: &Endpoint, api: ApiKey) -> Result<Connection, ConnectionError> {
+        let slot = Arc::clone(self.connections.lock().entry(api).or_default());
+        let mut known = slot.lock().await;
         if let Some((place, connection)) = &*known
             && place == to
             && connection.broken().is_none()
@@ -78,7 +84,7 @@ impl Channel {
         (api, request): (ApiKey, &(dyn AnyMessage + Sync)),
         read: fn(Bytes, i16) -> Result<A, DecodeError>,
     ) -> Result<A, ConnectionError> {
-        let connection = self.connection(to).await?;
+        let connection = self.connection(to, if client.is_some() { ApiKey::Envelope } else { api }).await?;
         let peer = connection.peer().into();
         let version_max = client.map_or(i16::MAX, |client| client.version_max(api));
         let version = connection.versions().choose(api, version_max, &peer)?;
@@ -116,6 +122,18 @@ impl Controller {
         Self { forwards: false, ..self.clone() }
     }
 
+    /// A handle for the request inside one Envelope.
+    #[must_use]
+    pub fn for_envelope(&self) -> Self {
+        Self { envelope: Some(Arc::new(AtomicBool::new(false))), ..self.clone() }
+    }
+
+    /// Whether the request of this handle's Envelope has failed with NOT_CONTROLLER.
+    #[must_use]
+    pub fn has_rejected_as_inactive(&self) -> bool {
+        self.envelope.as_ref().is_some_and(|rejected| rejected.load(Ordering::Relaxed))
+    }
+
     /// A handle whose requests are authorized as `client`.
     #[must_use]
     pub fn on_behalf_of(&self, client: Client) -> Self {
@@ -133,21 +151,34 @@ impl Controller {
         R: Request + Send + Sync + 'static,
         R::Response: DecisionResponse,
     {
+        let is_direct = !self.forwards && self.envelope.is_none();
+        let decide = move |context: &mut Context<'_>, request: &R| {
+            context.is_direct = is_direct;
+            decide(context, request)
+        };
         let request = AnyRequest::new(request, on_behalf_of(self.client.clone(), needs, decide));
         self.dispatch(request).await.into_response()
     }
 
     fn dispatch(&self, request: AnyRequest) -> Boxed<'_, AnyResponse> {
         Box::pin(async move {
-            if self.is_member {
-                return self.submit_with_retries(&request).await;
+            let response = match self.is_member() {
+                true => self.submit_with_retries(&request).await,
+                false => self.decide_alone(&request).await,
+            };
+            if let Some(rejected) = &self.envelope {
+                rejected
+                    .store(response.codes().contains(&ErrorCode::NotController.code()), Ordering::Relaxed);
             }
-            let response = self.decide_here(&request).await;
-            // A standalone node has no other controller to wait for.
-            response.unwrap_or_else(|| match self.shared.failure.get() {
-                Some(failure) => self.reject(&request, failure.code, &failure.message),
-                None => self.reject(&request, ErrorCode::NotController, "The controller is shutting down."),
-            })
+            response
+        })
+    }
+
+    /// A standalone node has no other controller to wait for.
+    async fn decide_alone(&self, request: &AnyRequest) -> AnyResponse {
+        self.decide_here(request).await.unwrap_or_else(|| match self.shared.failure.get() {
+            Some(failure) => self.reject(request, failure.code, &failure.message),
+            None => self.reject(request, ErrorCode::NotController, "The controller is shutting down."),
         })
     }
 

@@ -13,6 +13,7 @@ use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrat
 use klamm_types::Uuid;
 
 use super::brokers::{fence, unfence};
+use super::cordons;
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::elections::{arrive, balance, elect_uncleanly, leave, leave_where};
 
@@ -57,7 +58,9 @@ fn process_heartbeat(
     }
     context.sessions.touch(id, request.current_metadata_offset, context.elapsed_ms);
     records.append(&mut fail_directories(context, id, &request.offline_log_dirs)?);
-    records.append(&mut cordon_directories(context, request)?);
+    if let Some(cordoned) = &request.cordoned_log_dirs {
+        records.append(&mut cordons::record(context, id, cordoned)?);
+    }
     if next == BrokerState::ControlledShutdown {
         context.sessions.begin_shutdown(id, context.next_offset + records.len() as i64 - 1);
     }
@@ -198,30 +201,6 @@ pub(super) fn fail_directories(
             ..BrokerRegistrationChangeRecord::default()
         }));
     }
-    context.apply(&records)?;
-    Ok(records)
-}
-
-/// Records which directories are cordoned, and so take no new replicas.
-fn cordon_directories(
-    context: &mut Context<'_>,
-    request: &BrokerHeartbeatRequest,
-) -> Result<Vec<MetadataRecord>, Rejection> {
-    use klamm_metadata::record::LEVEL_CORDONED_DIRECTORIES;
-    let image = context.image();
-    let (Some(cordoned), Some(broker)) = (&request.cordoned_log_dirs, image.broker(request.broker_id)) else {
-        return Ok(Vec::new());
-    };
-    let known = broker.cordoned_log_dirs.clone().unwrap_or_default();
-    if *cordoned == known || image.feature(METADATA_VERSION) < LEVEL_CORDONED_DIRECTORIES {
-        return Ok(Vec::new());
-    }
-    let records = vec![MetadataRecord::from(BrokerRegistrationChangeRecord {
-        broker_id: request.broker_id,
-        broker_epoch: broker.epoch,
-        cordoned_log_dirs: Some(cordoned.clone()),
-        ..BrokerRegistrationChangeRecord::default()
-    })];
     context.apply(&records)?;
     Ok(records)
 }

@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 
 use super::decision::{Context, Decision, DecisionResponse, Rejection};
 use super::error::ControllerError;
+use super::features::QuorumFeatures;
 use super::heartbeats::tick;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
@@ -76,6 +77,7 @@ pub(super) struct DecisionState<'a> {
     pub next_start: &'a mut usize,
     pub sessions: &'a mut BrokerSessions,
     pub mutations: &'a mut MutationQuotas,
+    pub quorum: &'a mut QuorumFeatures,
     pub elapsed_ms: i64,
     pub next_offset: i64,
 }
@@ -96,11 +98,13 @@ impl DecisionState<'_> {
             next_start: self.next_start,
             sessions: self.sessions,
             mutations: self.mutations,
+            quorum: self.quorum,
             elapsed_ms: self.elapsed_ms,
             next_offset: self.next_offset,
             cluster_id: self.cluster_id,
             authorization: Authorization::ALL,
             client: None,
+            is_direct: false,
             throttle_time_ms: 0,
         }
     }

@@ -14,6 +14,7 @@ mod any_request;
 mod brokers;
 mod client_quotas;
 mod configs;
+mod cordons;
 mod decision;
 mod elect_leaders;
 mod elections;
@@ -53,17 +54,17 @@ mod thread;
 mod tokens;
 mod topic_changes;
 mod topics;
+mod trial;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 
-use any_request::{AnyRequest, AnyResponse};
 pub use brokers::supported as supported_features;
 pub use decision::Rejection;
-use decision::{Context, DecisionResponse, RequiredAcl};
+use decision::{Context, Decision, RequiredAcl};
 use envelope::Client;
 pub use error::ControllerError;
 use forward::Channel;
@@ -71,9 +72,8 @@ pub use history::RemovedTopics;
 pub use incarnation::mark as mark_incarnation;
 use job::Pending;
 use klamm_config::BrokerConfig;
-use klamm_metadata::record::LEVEL_DIRECTORIES;
 use klamm_metadata::snapshot::SnapshotId;
-use klamm_metadata::{Authorization, BrokerEndpoint, Image, METADATA_VERSION, ReplicaDirectory};
+use klamm_metadata::{BrokerEndpoint, Image, ReplicaDirectory};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::allocate_producer_ids_request::AllocateProducerIdsRequest;
 use klamm_protocol::messages::allocate_producer_ids_response::AllocateProducerIdsResponse;
@@ -126,16 +126,15 @@ use klamm_protocol::messages::update_features_response::UpdateFeaturesResponse;
 use klamm_security::TokenKey;
 use klamm_security::authorization::Operation;
 use klamm_storage::LogDirContext;
-use klamm_types::{Clock, Uuid, duration_of_ms, random};
+use klamm_types::{Clock, Uuid, duration_of_ms};
+pub use log_dirs::LOST_DIRECTORY;
 pub use member::{Leader, MemberOptions, QuorumDescription, describe_cluster};
 pub use metrics::ControllerMetrics;
 pub use mirror::COPIED_PRODUCER_ID_MAX;
-use mutations::MutationQuotas;
 pub use operation::{ControllerOperation, Decided, Reply};
 use parking_lot::Mutex;
 pub use preflight::{Claimant, FoundMetadata};
 pub use programs::registered_features;
-use sessions::BrokerSessions;
 pub use term::{Term, TermContext};
 use thread::{Command, ControllerThread, Shared};
 use tokio::sync::{oneshot, watch};
@@ -199,9 +198,12 @@ pub struct Controller {
     node_id: i32,
     cluster_id: Arc<str>,
     config: Arc<BrokerConfig>,
-    is_member: bool,
+    /// False on a standalone node without a controller listener.
+    has_peers: bool,
     /// Whether requests are forwarded if another node is the active controller.
     forwards: bool,
+    /// Set if the request came in an Envelope; true once it has failed with NOT_CONTROLLER.
+    envelope: Option<Arc<AtomicBool>>,
     /// The client that requests are authorized as; `None` for internal requests.
     client: Option<Arc<Client>>,
     channel: Arc<Channel>,
@@ -223,7 +225,13 @@ impl Controller {
     /// controller registers its own broker.
     #[must_use]
     pub fn is_member(&self) -> bool {
-        self.is_member
+        *self.shared.is_member.borrow()
+    }
+
+    /// Resolves once [`Controller::is_member`] holds. For a standalone node, that is when another node joins it.
+    pub async fn membership(&self) {
+        // The sender lives as long as this handle.
+        let _ = self.shared.is_member.subscribe().wait_for(|is_member| *is_member).await;
     }
 
     /// The committed metadata.
@@ -261,10 +269,11 @@ impl Controller {
         self.send(Command::Maintain);
     }
 
-    /// This broker's registration epoch, which is written to `.kafka_cleanshutdown`.
+    /// The epoch of this process's broker registration; -1 before it has one. The image has a later epoch if another
+    /// process has registered with the same id.
     #[must_use]
     pub fn broker_epoch(&self) -> i64 {
-        self.image().broker(self.node_id).map_or(-1, |broker| broker.epoch)
+        self.shared.broker_epoch.load(Ordering::Relaxed)
     }
 
     /// The broker's configuration with the dynamic values of the current image.
@@ -374,6 +383,18 @@ impl Controller {
             .await
     }
 
+    /// Registers the broker of this process, and sets [`Controller::broker_epoch`].
+    pub async fn register_own_broker(
+        &self,
+        request: BrokerRegistrationRequest,
+    ) -> BrokerRegistrationResponse {
+        let response = self.register_broker(request).await;
+        if response.error_code == ErrorCode::None.code() {
+            self.shared.broker_epoch.store(response.broker_epoch, Ordering::Relaxed);
+        }
+        response
+    }
+
     pub async fn register_controller(
         &self,
         request: ControllerRegistrationRequest,
@@ -436,11 +457,7 @@ impl Controller {
     }
 
     pub async fn update_features(&self, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
-        let shared = Arc::clone(&self.shared);
-        let decide = move |context: &mut Context<'_>, request: &UpdateFeaturesRequest| {
-            features::update(context, request, shared.kraft_version.load(Ordering::Relaxed))
-        };
-        self.submit(request, RequiredAcl::Cluster(Operation::Alter), decide).await
+        self.submit(request, RequiredAcl::Cluster(Operation::Alter), features::update).await
     }
 
     /// Records which log directory holds each replica of a broker.
@@ -451,21 +468,35 @@ impl Controller {
         self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), log_dirs::assign).await
     }
 
-    /// Records which log directory holds each replica of this broker. Fails if the metadata log has failed or is
-    /// closed, or if no controller responds.
-    pub async fn assign_directories(&self, replicas: Vec<ReplicaDirectory>) -> Result<(), ErrorCode> {
-        if self.image().feature(METADATA_VERSION) < LEVEL_DIRECTORIES {
-            return Ok(());
-        }
+    /// Records which log directory holds each replica of this broker, and returns the assignments that were rejected.
+    /// Fails if the metadata log has failed or is closed, or if no controller responds.
+    pub async fn assign_directories(
+        &self,
+        replicas: Vec<ReplicaDirectory>,
+    ) -> Result<Vec<(ReplicaDirectory, ErrorCode)>, ErrorCode> {
+        let mut rejected = Vec::new();
         // The records of one request must fit in one batch.
         for replicas in replicas.chunks(ASSIGNMENTS_MAX) {
             let request = log_dirs::request(self.node_id, self.broker_epoch(), replicas);
-            match ErrorCode::from_wire(self.assign_replicas_to_dirs(request).await.error_code) {
-                ErrorCode::None => {}
+            let response = self.assign_replicas_to_dirs(request).await;
+            match ErrorCode::from_wire(response.error_code) {
+                ErrorCode::None => rejected.extend(log_dirs::rejected(&response)),
                 code => return Err(code),
             }
         }
-        Ok(())
+        Ok(rejected)
+    }
+
+    /// Reports the cordoned directories of a standalone node, which sends no heartbeats. Later requests see them.
+    pub fn note_cordoned_directories(&self, cordoned: Vec<Uuid>) {
+        if self.is_member() || cordons::outdated(&self.image(), self.node_id, &cordoned).is_none() {
+            return;
+        }
+        let job = move |context: &mut Context<'_>| Decision {
+            records: cordons::record(context, context.node_id, &cordoned).unwrap_or_default(),
+            response: (),
+        };
+        self.send(Command::Decide(Box::new(Pending::detached(job))));
     }
 
     /// Reports failed log directories of this broker without waiting for the commit.
@@ -489,30 +520,5 @@ impl Controller {
         if let Some(commands) = &*self.commands.lock() {
             let _ = commands.send(command);
         }
-    }
-
-    /// Builds an error response of the right shape by running the handler on a scratch image and failing every item.
-    fn reject(&self, request: &AnyRequest, code: ErrorCode, why: &str) -> AnyResponse {
-        let mut builder = self.image().builder();
-        let config = self.broker_config();
-        let mut context = Context {
-            builder: &mut builder,
-            config: &config,
-            static_config: &self.config,
-            node_id: self.node_id,
-            generate_id: &mut random::id,
-            next_start: &mut 0,
-            sessions: &mut BrokerSessions::default(),
-            mutations: &mut MutationQuotas::default(),
-            elapsed_ms: 0,
-            next_offset: self.image().end_offset().0,
-            cluster_id: &self.cluster_id,
-            authorization: Authorization::ALL,
-            client: None,
-            throttle_time_ms: 0,
-        };
-        let mut response = (request.decide)(&mut context).response;
-        response.reject(&Rejection::new(code, why));
-        response
     }
 }

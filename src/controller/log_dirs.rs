@@ -20,13 +20,18 @@ use super::elections::leave_where;
 use super::heartbeats::{check_epoch, fail_directories};
 use super::partition_change::{Election, PartitionChange};
 
-/// The id of an unknown, lost directory (Kafka's `DirectoryId.LOST`).
-const LOST: Uuid = Uuid::ONE;
+/// The directory of a replica that is on a failed disk whose id is unknown (Kafka's `DirectoryId.LOST`). The ids 0 and 1
+/// mean that the replica has not been assigned a directory yet.
+pub const LOST_DIRECTORY: Uuid = Uuid(2_u128.to_be_bytes());
 
 /// Whether a replica in `directory` is usable on a broker with these online directories. Unassigned replicas are
 /// usable, and an empty list means that the broker does not track directories.
 pub(super) fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
-    if directory.is_reserved() { directory != LOST } else { online.is_empty() || online.contains(&directory) }
+    if directory.is_reserved() {
+        directory != LOST_DIRECTORY
+    } else {
+        online.is_empty() || online.contains(&directory)
+    }
 }
 
 /// Builds a broker's AssignReplicasToDirs request.
@@ -49,6 +54,24 @@ pub(super) fn request(
     };
     let directories = by_directory.into_iter().map(directory).collect();
     AssignReplicasToDirsRequest { broker_id, broker_epoch, directories, ..Default::default() }
+}
+
+/// The assignments that the controller has rejected singly, with their errors.
+pub(super) fn rejected(response: &AssignReplicasToDirsResponse) -> Vec<(ReplicaDirectory, ErrorCode)> {
+    let mut rejected = Vec::new();
+    for directory in &response.directories {
+        for topic in &directory.topics {
+            rejected.extend(topic.partitions.iter().filter(|it| it.error_code != 0).map(|it| {
+                let replica = ReplicaDirectory {
+                    topic_id: topic.topic_id,
+                    partition: it.partition_index,
+                    directory: directory.id,
+                };
+                (replica, ErrorCode::from_wire(it.error_code))
+            }));
+        }
+    }
+    rejected
 }
 
 /// Records the assignments that have changed. A replica assigned to a directory that has since failed leaves the ISR.

@@ -14,6 +14,7 @@ use klamm_metadata::Image;
 use klamm_protocol::ErrorCode;
 use klamm_types::Uuid;
 
+use super::cordons::is_cordoned;
 use super::decision::Rejection;
 
 /// Whether a broker is registered, unfenced and not in controlled shutdown.
@@ -48,9 +49,7 @@ impl Rack {
 fn racks(image: &Image) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     for broker in image.brokers().values() {
-        let cordoned = broker.cordoned_log_dirs.as_deref().unwrap_or_default();
-        let has_room = broker.log_dirs.is_empty() || broker.log_dirs.iter().any(|it| !cordoned.contains(it));
-        if broker.in_controlled_shutdown || !has_room {
+        if broker.in_controlled_shutdown || is_cordoned(broker) {
             continue;
         }
         let rack = racks.entry(broker.rack.as_deref()).or_default();
@@ -73,7 +72,13 @@ pub(super) fn place(
         Err(Rejection::new(ErrorCode::InvalidReplicationFactor, message))
     };
     if replication_factor > brokers {
-        return reject(format!("{brokers} broker(s) are registered and available."));
+        let cordoned = image.brokers().values().filter(|broker| is_cordoned(broker));
+        let cordoned: Vec<String> = cordoned.map(|broker| broker.id.to_string()).collect();
+        let hint = match cordoned.is_empty() {
+            true => String::new(),
+            false => format!(" All log directories are cordoned on broker(s) {}.", cordoned.join(", ")),
+        };
+        return reject(format!("{brokers} broker(s) are registered and available.{hint}"));
     }
     if racks.iter().all(|rack| rack.serving.is_empty()) {
         return reject("all brokers are fenced.".to_owned());
@@ -145,7 +150,7 @@ pub(super) fn check_manual(
     Ok(())
 }
 
-/// Checks that the list is not empty and has only distinct, registered brokers.
+/// Checks that the list is not empty and has only distinct, registered brokers that are not cordoned.
 pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Rejection> {
     let reject = |message: String| Err(Rejection::new(ErrorCode::InvalidReplicaAssignment, message));
     if replicas.is_empty() {
@@ -155,6 +160,11 @@ pub(super) fn check_replicas(image: &Image, replicas: &[i32]) -> Result<(), Reje
         if image.broker(*replica).is_none() {
             return reject(format!(
                 "The manual partition assignment includes broker {replica}, but no such broker is registered."
+            ));
+        }
+        if image.broker(*replica).is_some_and(|broker| is_cordoned(broker)) {
+            return reject(format!(
+                "The manual partition assignment includes broker {replica}, but all its log directories are cordoned."
             ));
         }
         if replicas[..index].contains(replica) {

@@ -60,6 +60,18 @@ impl FoundMetadata {
         is_adopted(&self.replayed.image, node_id)
     }
 
+    /// Whether the voters are stored in the metadata (`kraft.version` 1).
+    #[must_use]
+    pub fn has_dynamic_voters(&self) -> bool {
+        self.replayed.voters.is_some()
+    }
+
+    /// Whether the directory was formatted with the features of a cluster.
+    #[must_use]
+    pub fn has_bootstrap_records(&self) -> bool {
+        self.bootstrap.is_some()
+    }
+
     /// The offset after the last readable record.
     #[must_use]
     pub fn end_offset(&self) -> Offset {
@@ -182,10 +194,6 @@ impl Claimant {
             return Err(ControllerError::OtherBrokers { file: file(), brokers });
         }
         check_level(folder, image.feature(METADATA_VERSION))?;
-        // In a cluster, the next active controller aborts it.
-        if image.in_transaction() && !self.has_several_voters {
-            return Err(ControllerError::UnfinishedTransaction { file: file() });
-        }
         let tiered: Vec<String> = image.tiered_topics().map(str::to_owned).collect();
         if !tiered.is_empty() {
             return Err(ControllerError::TieredTopics { file: file(), topics: tiered });

@@ -189,6 +189,8 @@ fn check_features(context: &Context<'_>, features: &[Feature]) -> Result<(), Rej
 
 fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> RegisterBrokerRecord {
     let known = context.image().broker(request.broker_id);
+    // The active controller's image must not have more than the log, from which the other nodes build theirs.
+    let has_directories = context.image().feature(METADATA_VERSION) >= LEVEL_DIRECTORIES;
     RegisterBrokerRecord {
         broker_id: request.broker_id,
         incarnation_id: request.incarnation_id,
@@ -215,7 +217,7 @@ fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Regi
             .collect(),
         rack: request.rack.clone(),
         fenced: true,
-        log_dirs: request.log_dirs.clone(),
+        log_dirs: if has_directories { request.log_dirs.clone() } else { Vec::new() },
         cordoned_log_dirs: known.and_then(|broker| broker.cordoned_log_dirs.clone()),
         ..RegisterBrokerRecord::default()
     }

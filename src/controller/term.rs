@@ -17,6 +17,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::brokers::min_isr_record;
 use super::decision::Context;
+use super::features::QuorumFeatures;
 use super::job::DecisionState;
 use super::mutations::MutationQuotas;
 use super::sessions::BrokerSessions;
@@ -30,6 +31,7 @@ pub struct Term<W> {
     pub(super) sessions: BrokerSessions,
     pub(super) next_start: usize,
     mutations: MutationQuotas,
+    pub(super) quorum: QuorumFeatures,
 }
 
 #[derive(Debug)]
@@ -70,6 +72,7 @@ impl<W> Term<W> {
             sessions,
             next_start: 0,
             mutations: MutationQuotas::default(),
+            quorum: QuorumFeatures::default(),
         }
     }
 
@@ -141,6 +144,7 @@ impl<W> Term<W> {
             next_start: &mut self.next_start,
             sessions: &mut self.sessions,
             mutations: &mut self.mutations,
+            quorum: &mut self.quorum,
             elapsed_ms: around.elapsed_ms,
             next_offset: around.next_offset,
         };

@@ -1,6 +1,6 @@
 //! The controller thread as its handles see it: the commands it accepts and the state it publishes.
 
-use std::sync::atomic::AtomicI16;
+use std::sync::atomic::{AtomicI16, AtomicI64};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -30,6 +30,10 @@ pub(super) struct Shared {
     pub kraft_version: AtomicI16,
     pub voter_ids: Mutex<Vec<i32>>,
     pub tally: ControllerMetrics,
+    /// The epoch of this process's broker registration; -1 until it has one.
+    pub broker_epoch: AtomicI64,
+    /// False while the node is standalone.
+    pub is_member: watch::Sender<bool>,
     /// Set when the metadata log fails; nothing is decided after that.
     pub failure: OnceLock<Rejection>,
 }
@@ -45,6 +49,8 @@ impl Shared {
             kraft_version: AtomicI16::new(kraft_version),
             voter_ids: Mutex::default(),
             tally: ControllerMetrics::default(),
+            broker_epoch: AtomicI64::new(-1),
+            is_member: watch::Sender::default(),
             failure: OnceLock::new(),
         })
     }

@@ -18,6 +18,8 @@ pub const LEVEL_ELIGIBLE_REPLICAS: i16 = 23;
 pub const LEVEL_CORDONED_DIRECTORIES: i16 = 30;
 /// Adds controller unregistration (4.4-IV2).
 pub const LEVEL_UNREGISTER_CONTROLLER: i16 = 33;
+/// Adds the migration from ZooKeeper to broker registrations (3.4-IV0).
+const LEVEL_MIGRATION: i16 = 8;
 /// Adds metadata transactions (3.6-IV1).
 pub const LEVEL_TRANSACTIONS: i16 = 13;
 /// Adds controller registration (3.7-IV0).
@@ -219,6 +221,7 @@ impl MetadataRecord {
             Self::BrokerRegistrationChange(change) if !change.log_dirs.is_empty() => 2,
             Self::BrokerRegistrationChange(change) if change.in_controlled_shutdown != 0 => 1,
             Self::BrokerRegistrationChange(_) => 0,
+            Self::RegisterBroker(_) if metadata_version < LEVEL_MIGRATION => 1,
             Self::RegisterBroker(_) if metadata_version < LEVEL_DIRECTORIES => 2,
             Self::RegisterBroker(_) if metadata_version < LEVEL_CORDONED_DIRECTORIES => 3,
             Self::Partition(_) | Self::PartitionChange(_) if metadata_version < LEVEL_DIRECTORIES => 0,
@@ -266,6 +269,14 @@ mod tests {
         assert!(written.directories.is_empty());
         let written = MetadataRecord::decode(record.encode(LEVEL_DIRECTORIES).unwrap()).unwrap();
         assert_eq!(written, record);
+    }
+
+    #[test]
+    fn a_registration_has_the_version_of_its_level() {
+        let record = MetadataRecord::from(messages::register_broker_record::RegisterBrokerRecord::default());
+        // The version follows the frame version and the record type.
+        let versions = [7, 8, 16, 17, 29, 30].map(|level| record.encode(level).unwrap()[2]);
+        assert_eq!(versions, [1, 2, 2, 3, 3, 4]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use klamm_types::{Boxed, Clock, task};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
-use tracing::{error, warn};
+use tracing::error;
 
 use crate::error::{StartError, StopError};
 use crate::lifecycle::{self, Registration};
@@ -19,8 +19,6 @@ use crate::shutdown::{DRAIN_TIMEOUT, mark_clean};
 
 /// How often the metadata log is checked for retention, time-based snapshots and a failed disk.
 const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// The backoff after a failed controller registration.
-const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// The broker epoch that a node without a broker writes to `.kafka_cleanshutdown`.
 const NO_BROKER: i64 = -1;
 
@@ -56,7 +54,7 @@ impl RunningController {
     ) -> Self {
         let node_id = registration.node_id;
         let tasks = vec![
-            task::spawn(register(controller.clone(), registration, Arc::clone(clock))),
+            task::spawn(lifecycle::register_controller(controller.clone(), registration, Arc::clone(clock))),
             task::spawn(maintain(controller.clone(), Arc::clone(clock))),
             task::spawn(controller.clone().remove_expired_tokens()),
             task::spawn(lifeline::watch(controller.clone(), node_id)),
@@ -126,15 +124,6 @@ async fn abort(tasks: impl IntoIterator<Item = JoinHandle<()>>) {
         task.abort();
         // The expected outcome is cancellation.
         let _ = task.await;
-    }
-}
-
-async fn register(controller: Controller, registration: Registration, clock: Arc<dyn Clock>) {
-    while let Err(code) = lifecycle::register_controller(&controller, &registration).await {
-        if !lifecycle::has_no_leader(code) {
-            warn!(code = code.name(), "this node is not registered as a controller yet; retrying");
-        }
-        clock.wait(RETRY_BACKOFF).await;
     }
 }
 

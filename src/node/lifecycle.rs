@@ -1,7 +1,7 @@
 //! The lifecycle of a broker in a cluster, like Kafka's `BrokerLifecycleManager`. The broker registers with the active
 //! controller and sends it heartbeats. The controller unfences it once it has applied the metadata up to its own
 //! registration. In a controlled shutdown its leaderships move to other brokers before it stops. A standalone node does
-//! none of this: its controller registers its broker directly.
+//! none of this until another node joins it: its controller registers its broker directly.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, registered_features};
-use klamm_metadata::BrokerEndpoint;
+use klamm_metadata::record::{LEVEL_CONTROLLER_REGISTRATION, LEVEL_CORDONED_DIRECTORIES, LEVEL_DIRECTORIES};
+use klamm_metadata::{BrokerEndpoint, Image, METADATA_VERSION};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
@@ -19,12 +20,13 @@ use klamm_protocol::messages::controller_registration_request::{
 use klamm_server::Core;
 use klamm_types::{Clock, Uuid, duration_of_ms};
 use tokio::sync::watch;
-use tracing::{info, warn};
+use tracing::{error, info, warn};
 
 use crate::error::StartError;
 
 /// The backoff after a retriable registration error.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+const CONTROLLER_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// The heartbeat interval while the broker is fenced or shutting down.
 const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
 const CONTROLLED_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,8 +39,8 @@ pub(crate) struct Registration {
     pub cluster_id: String,
     pub incarnation_id: Uuid,
     pub endpoints: Vec<BrokerEndpoint>,
-    /// Set if the node is a controller too.
-    pub controller_endpoint: Option<BrokerEndpoint>,
+    /// Empty unless the node is a controller.
+    pub controller_endpoints: Vec<BrokerEndpoint>,
     pub rack: Option<String>,
     pub log_dir_ids: Vec<Uuid>,
     /// The broker epoch of the last clean shutdown; -1 after an unclean one.
@@ -73,14 +75,14 @@ impl Registration {
         }
     }
 
-    fn of_controller(&self, endpoint: &BrokerEndpoint) -> ControllerRegistrationRequest {
+    fn of_controller(&self) -> ControllerRegistrationRequest {
         let feature = |(name, min, max): (&'static str, i16, i16)| ControllerFeature {
             name: name.into(),
             min_supported_version: min,
             max_supported_version: max,
             ..ControllerFeature::default()
         };
-        let listener = ControllerListener {
+        let listener = |endpoint: &BrokerEndpoint| ControllerListener {
             name: endpoint.name.as_str().into(),
             host: endpoint.host.as_str().into(),
             port: endpoint.port,
@@ -90,7 +92,7 @@ impl Registration {
         ControllerRegistrationRequest {
             controller_id: self.node_id,
             incarnation_id: self.incarnation_id,
-            listeners: vec![listener],
+            listeners: self.controller_endpoints.iter().map(listener).collect(),
             features: registered_features().map(feature).collect(),
             ..ControllerRegistrationRequest::default()
         }
@@ -111,7 +113,7 @@ pub(crate) async fn register(
     let mut last = None;
     loop {
         let response = tokio::select! {
-            response = controller.register_broker(registration.of_broker()) => response,
+            response = controller.register_own_broker(registration.of_broker()) => response,
             () = clock.wait_until(deadline) => {
                 return Err(timeout_error(last.unwrap_or(ErrorCode::NotController), time_limit));
             }
@@ -128,13 +130,6 @@ pub(crate) async fn register(
                             .is_some_and(|broker| broker.epoch >= response.broker_epoch)
                     })
                     .await;
-                if let Err(code) = register_controller(controller, registration).await {
-                    // The broker can serve without it.
-                    warn!(
-                        code = code.name(),
-                        "the active controller rejected this node's controller registration"
-                    );
-                }
                 info!(epoch = response.broker_epoch, "broker registered");
                 return Ok(response.broker_epoch);
             }
@@ -165,34 +160,54 @@ fn timeout_error(code: ErrorCode, time_limit: Duration) -> StartError {
 }
 
 /// Whether no active controller responded. [`klamm_server::leaderless`] logs that.
-pub(crate) fn has_no_leader(code: ErrorCode) -> bool {
+fn has_no_leader(code: ErrorCode) -> bool {
     matches!(code, ErrorCode::NotController | ErrorCode::RequestTimedOut)
 }
 
-/// Sends a ControllerRegistration if this node is a controller.
+/// Registers this node's controller, if it has one. That has to wait for a `metadata.version` with controller
+/// registrations, and without it no feature can be changed.
 pub(crate) async fn register_controller(
-    controller: &Controller,
-    registration: &Registration,
-) -> Result<(), ErrorCode> {
-    let Some(endpoint) = &registration.controller_endpoint else { return Ok(()) };
-    let response = controller.register_controller(registration.of_controller(endpoint)).await;
-    match ErrorCode::from_wire(response.error_code) {
-        ErrorCode::None => Ok(()),
-        code => Err(code),
+    controller: Controller,
+    registration: Registration,
+    clock: Arc<dyn Clock>,
+) {
+    if registration.controller_endpoints.is_empty() {
+        return;
+    }
+    controller.membership().await;
+    let is_supported = |image: &Arc<Image>| image.feature(METADATA_VERSION) >= LEVEL_CONTROLLER_REGISTRATION;
+    // The sender lives as long as the controller.
+    let _ = controller.changes().wait_for(is_supported).await;
+    loop {
+        match ErrorCode::from_wire(
+            controller.register_controller(registration.of_controller()).await.error_code,
+        ) {
+            ErrorCode::None => return,
+            code if has_no_leader(code) => {}
+            code => warn!(code = code.name(), "this node is not registered as a controller yet; retrying"),
+        }
+        clock.wait(CONTROLLER_RETRY_BACKOFF).await;
     }
 }
 
-/// Sends heartbeats until the broker stops.
-pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfenced: watch::Sender<bool>) {
+/// Sends heartbeats until the broker stops, or another process takes its id.
+pub(crate) async fn run(core: Arc<Core>, registration: Registration, unfenced: watch::Sender<bool>) {
+    tokio::select! {
+        () = send_heartbeats(&core, registration, &unfenced) => {}
+        () = core.stopping() => {}
+    }
+}
+
+async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: &watch::Sender<bool>) {
+    core.controller.membership().await;
     let mut failed_directories = core.failures.subscribe_count();
-    let mut leader = core.controller.leader();
+    let (mut leader, mut applied) = (core.controller.leader(), core.partitions.applied());
     loop {
         failed_directories.mark_unchanged();
         leader.mark_unchanged();
-        let response = tokio::select! {
-            response = core.controller.heartbeat(heartbeat(&core, &registration, false)) => response,
-            () = core.stopping() => return,
-        };
+        let request = heartbeat(core, &registration, false);
+        let reported = request.cordoned_log_dirs.clone();
+        let response = core.controller.heartbeat(request).await;
         match ErrorCode::from_wire(response.error_code) {
             ErrorCode::None => {
                 let opens = !response.is_fenced;
@@ -201,18 +216,27 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
                     info!("the controller has {state} this broker");
                 }
             }
-            ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {
+            // The image shows why, now or soon.
+            ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {}
+            code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
+        }
+        match standing(&core.image(), core.id.0, core.controller.broker_epoch()) {
+            Standing::Registered => {}
+            Standing::Outdated => {
                 registration.previous_broker_epoch = core.controller.broker_epoch();
-                let config = core.config();
-                let again = register(&core.controller, &registration, &config, &*core.clock);
-                tokio::select! {
-                    outcome = again => if let Err(error) = outcome {
-                        warn!(%error, "this broker lost its registration and cannot register again");
-                    },
-                    () = core.stopping() => return,
+                if let Err(error) =
+                    register(&core.controller, &registration, &core.config(), &*core.clock).await
+                {
+                    warn!(%error, "this broker cannot renew its registration");
                 }
             }
-            code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
+            Standing::Replaced => {
+                return error!(
+                    "another process has registered as broker {}, and the cluster no longer accepts this one. Stop it, \
+                    and give each node its own id (--node, node.id)",
+                    core.id
+                );
+            }
         }
         let interval_ms = u64::try_from(core.config().cluster.heartbeat_interval_ms).unwrap_or(1);
         let is_open = *unfenced.borrow();
@@ -223,9 +247,33 @@ pub(crate) async fn run(core: Arc<Core>, mut registration: Registration, unfence
             Ok(()) = failed_directories.changed() => {}
             // A new controller detects a crash of this broker quickly only if it has had a heartbeat from it.
             Ok(()) = leader.changed() => {}
-            () = core.stopping() => return,
+            true = async { applied.wait_for(|_| cordoned(core) != reported).await.is_ok() } => {}
         }
     }
+}
+
+/// How the metadata sees this process.
+enum Standing {
+    Registered,
+    /// It was unregistered, or `metadata.version` has risen to a level that has its log directories.
+    Outdated,
+    /// A later incarnation has its id. Registering again would shut that one out in turn.
+    Replaced,
+}
+
+fn standing(image: &Image, id: i32, epoch: i64) -> Standing {
+    match image.broker(id) {
+        Some(broker) if broker.epoch > epoch => Standing::Replaced,
+        Some(broker) if !broker.log_dirs.is_empty() => Standing::Registered,
+        Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => Standing::Registered,
+        _ => Standing::Outdated,
+    }
+}
+
+/// The cordoned directories; `None` below the `metadata.version` that has them.
+fn cordoned(core: &Core) -> Option<Vec<Uuid>> {
+    let is_supported = core.image().feature(METADATA_VERSION) >= LEVEL_CORDONED_DIRECTORIES;
+    is_supported.then(|| core.directories.cordoned_ids())
 }
 
 fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> BrokerHeartbeatRequest {
@@ -239,6 +287,7 @@ fn heartbeat(core: &Core, registration: &Registration, want_shut_down: bool) -> 
         current_metadata_offset: core.partitions.applied().borrow().0 - 1,
         want_shut_down,
         offline_log_dirs: offline.collect(),
+        cordoned_log_dirs: cordoned(core),
         ..BrokerHeartbeatRequest::default()
     }
 }

@@ -83,9 +83,9 @@ pub(crate) enum NodeRole {
 /// A node with the broker role, which may be a controller too.
 pub(crate) struct BrokerNode {
     pub(crate) broker: RunningBroker,
-    /// Open if the node is a controller of a cluster.
+    /// Open if the node is a controller that other nodes can connect to.
     pub(crate) controller_listener: Option<ControllerListener>,
-    /// `None` on a standalone node.
+    /// `None` on a standalone node that accepts no other nodes.
     pub(crate) registration: Option<Registration>,
 }
 
@@ -230,6 +230,7 @@ impl BrokerNode {
         let Self { broker, controller_listener, registration } = self;
         let core = Arc::clone(broker.core());
         if let Some(registration) = registration
+            && core.controller.is_member()
             && core.config().cluster.controlled_shutdown_enable
         {
             lifecycle::controlled_shutdown(&core, &registration).await;

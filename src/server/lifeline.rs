@@ -2,13 +2,15 @@
 //! sockets. So if a broker's heartbeat connection has closed and its port refuses connections, the active controller
 //! fences it immediately. A newly active controller has no heartbeat connections yet, so it probes every broker once.
 //!
-//! An unreachable or suspended broker refuses no connections, and is fenced when its session times out.
+//! An unreachable or suspended broker refuses no connections, and is fenced when its session times out. So is one whose
+//! addresses may mean something else on the controller's machine.
 
 use std::io::ErrorKind;
 use std::time::Duration;
 
+use klamm_config::ListenAddress;
 use klamm_controller::Controller;
-use klamm_metadata::BrokerRegistration;
+use klamm_metadata::{BrokerEndpoint, BrokerRegistration};
 use klamm_net::outgoing::{Address, knock};
 use klamm_types::{Clock as _, SystemClock, task};
 use tokio::runtime::Handle;
@@ -16,6 +18,8 @@ use tracing::info;
 
 /// A probe that times out does not count as refused.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// A firewall may drop connections to a listener for clients, and that must not delay a failover for long.
+const OTHER_LISTENER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Probes are repeated because a dying process closes its sockets one at a time.
 const PROBES: usize = 5;
 const PROBE_PAUSE: Duration = Duration::from_millis(100);
@@ -72,13 +76,11 @@ async fn probe(controller: Controller, broker: i32, epoch: i64) {
     let unfenced = |registered: &&BrokerRegistration| registered.epoch == epoch && !registered.fenced;
     let image = controller.image();
     let Some(registered) = image.broker(broker).map(AsRef::as_ref).filter(unfenced) else { return };
-    let endpoint = registered.endpoints.first();
-    let address =
-        endpoint.and_then(|endpoint| Address::from_metadata(&endpoint.host, i32::from(endpoint.port)));
-    let Some(address) = address else { return };
+    let controller_host = controller.leader().borrow().endpoint.as_ref().map(|own| own.host.clone());
+    let addresses = addresses(&registered.endpoints, controller_host.is_some_and(is_loopback));
     let clock = SystemClock::new();
     for _ in 0..PROBES {
-        if is_gone(&address).await {
+        if is_dead(&addresses).await {
             if is_current_epoch(&controller, broker, epoch) {
                 info!(
                     broker,
@@ -92,14 +94,46 @@ async fn probe(controller: Controller, broker: i32, epoch: i64) {
     }
 }
 
-/// Whether nothing listens at `address`. A silent or misbehaving peer counts as alive.
-async fn is_gone(address: &Address) -> bool {
-    let clock = SystemClock::new();
-    tokio::select! {
-        answer = knock(address) => {
-            answer.is_err_and(|error| matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::NotFound))
+fn is_loopback(host: String) -> bool {
+    ListenAddress::Tcp { host, port: 0 }.is_local()
+}
+
+/// The addresses to probe, in the order of registration. A loopback address or Unix socket leads to the broker only if
+/// the whole cluster `is_on_one_machine`.
+fn addresses(endpoints: &[BrokerEndpoint], is_on_one_machine: bool) -> Vec<Address> {
+    let is_local = |endpoint: &BrokerEndpoint| endpoint.port == 0 || is_loopback(endpoint.host.clone());
+    let meaningful = endpoints.iter().filter(|endpoint| is_on_one_machine || !is_local(endpoint));
+    meaningful
+        .filter_map(|endpoint| Address::from_metadata(&endpoint.host, i32::from(endpoint.port)))
+        .collect()
+}
+
+/// Whether the first address refuses connections and no other accepts one. The first is the inter-broker listener,
+/// except in the registrations of earlier klamm versions.
+async fn is_dead(addresses: &[Address]) -> bool {
+    let Some((first, others)) = addresses.split_first() else { return false };
+    if try_connect(first, TIMEOUT).await != Some(false) {
+        return false;
+    }
+    for address in others {
+        if try_connect(address, OTHER_LISTENER_TIMEOUT).await == Some(true) {
+            return false;
         }
-        () = clock.wait(TIMEOUT) => false,
+    }
+    true
+}
+
+/// Whether something listens at `address`; `None` if that is unknown.
+async fn try_connect(address: &Address, timeout: Duration) -> Option<bool> {
+    let clock = SystemClock::new();
+    let answer = tokio::select! {
+        answer = knock(address) => answer,
+        () = clock.wait(timeout) => return None,
+    };
+    match answer.map_err(|error| error.kind()) {
+        Ok(()) => Some(true),
+        Err(ErrorKind::ConnectionRefused | ErrorKind::NotFound) => Some(false),
+        Err(_) => None,
     }
 }
 
@@ -115,8 +149,27 @@ mod tests {
             // Closes immediately, like a listener at its connection limit.
             drop(listener.accept().await.unwrap());
         });
-        assert!(!is_gone(&address).await);
+        assert!(!is_dead(std::slice::from_ref(&address)).await);
         accepted.await.unwrap();
-        assert!(is_gone(&address).await, "its listener is closed by now");
+        assert!(is_dead(std::slice::from_ref(&address)).await, "its listener is closed by now");
+        let open = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let other = Address::Tcp { host: "127.0.0.1".into(), port: open.local_addr().unwrap().port() };
+        assert!(!is_dead(&[address, other]).await, "another listener of the broker accepts");
+    }
+
+    #[test]
+    fn a_loopback_address_is_probed_only_by_a_controller_on_loopback() {
+        let endpoint = |host: &str| BrokerEndpoint {
+            name: "PLAINTEXT".to_owned(),
+            host: host.to_owned(),
+            port: 9092,
+            security_protocol: 0,
+        };
+        let endpoints = [endpoint("localhost"), endpoint("broker.example")];
+        assert_eq!(addresses(&endpoints, true).len(), 2);
+        assert_eq!(
+            addresses(&endpoints, false),
+            [Address::Tcp { host: "broker.example".into(), port: 9092 }]
+        );
     }
 }

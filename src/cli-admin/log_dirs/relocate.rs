@@ -205,6 +205,10 @@ async fn explain(cluster: &Cluster, each: &Move, code: i16, output: &mut Output)
         let names: Vec<&str> = dirs.iter().map(|dir| dir.path.as_str()).collect();
         let names = names.join(", ");
         output.error(format_args!("broker {broker} has no log directory {directory}: it has {names}"));
+    } else if ErrorCode::from_wire(code) == ErrorCode::InvalidReplicaAssignment {
+        output.error(format_args!(
+            "{partition} cannot move to {directory}: broker {broker} has cordoned it (cordoned.log.dirs)"
+        ));
     } else if let Err(error) = BrokerError::check(code, || partition.to_string(), None) {
         output.error(error);
     }

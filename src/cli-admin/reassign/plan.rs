@@ -24,7 +24,7 @@ const ROWS_MAX: usize = 100;
 /// kafka-reassign-partitions, and a summary on stderr. With --balance, or with none of --decommission,
 /// --replication-factor and --brokers, it balances replicas across brokers, topic by topic, and balances preferred
 /// leaders. The replicas of a partition are placed in different racks if there are enough racks. Brokers that are down
-/// receive no new replicas.
+/// or cordoned (cordoned.log.dirs) receive no new replicas. A partition that changes also leaves its cordoned brokers.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -69,11 +69,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (_, registered) = brokers::registered(&cluster).await?;
-        let brokers = roles(args, &registered)?;
+        let mut brokers = roles(args, &registered)?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let Some(placed) = placed(args, &cluster, &metadata, output).await else {
+        let Some((placed, cordoned)) = placed(args, &cluster, &metadata, output).await else {
             return Ok(Exit::Failed);
         };
+        cordon(&mut brokers, &cordoned, output);
         let options = PlanOptions {
             replication_factor: args.replication_factor.map(usize::from),
             balances: args.balance || args.has_no_goal(),
@@ -121,13 +122,24 @@ fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::R
     Ok(brokers)
 }
 
-/// All partitions, with the selected ones marked; `None` if a named partition does not exist.
+fn cordon(brokers: &mut [Broker], cordoned: &BTreeSet<i32>, output: &mut Output) {
+    for broker in brokers.iter_mut().filter(|it| it.role != Role::Excluded && cordoned.contains(&it.id)) {
+        broker.role = Role::Cordoned;
+        output.warn(format_args!(
+            "broker {0} gets no replicas: all of its log directories are cordoned (cordoned.log.dirs). \
+            '--decommission {0}' moves its replicas away",
+            broker.id
+        ));
+    }
+}
+
+/// All partitions, with the selected ones marked, and the cordoned brokers; `None` if a named partition does not exist.
 async fn placed(
     args: &Args,
     cluster: &Cluster,
     metadata: &ClusterMetadata,
     output: &mut Output,
-) -> Option<Vec<CurrentAssignment>> {
+) -> Option<(Vec<CurrentAssignment>, BTreeSet<i32>)> {
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
@@ -157,7 +169,7 @@ async fn placed(
         let leader = known.and_then(|topic| topic.partition(one.partition.partition)?.leader);
         one.size_bytes = sizes.of_partition(&one.partition, leader.map(|leader| leader.0));
     }
-    complete.then_some(placed)
+    complete.then_some((placed, sizes.cordoned))
 }
 
 /// Prints the moves, and each broker's load before and after.

@@ -16,6 +16,9 @@ pub(super) enum Role {
     /// Keeps its replicas and may receive more. A `Frozen` broker keeps them but receives none.
     Eligible,
     Frozen,
+    /// Receives no replicas. The controller rejects any new assignment that names it, so it keeps only those of
+    /// partitions that stay as they are.
+    Cordoned,
     /// All planned replicas are moved away.
     Excluded,
 }
@@ -83,10 +86,11 @@ pub(super) fn plan(
     options: PlanOptions,
 ) -> Result<Vec<Change>, PlanError> {
     let mut layout = Layout::new(placed, brokers, options.ignores_racks)?;
-    let planned: Vec<usize> = (0..placed.len()).filter(|&index| placed[index].is_planned).collect();
+    let mut planned: Vec<usize> = (0..placed.len()).filter(|&index| placed[index].is_planned).collect();
     for &index in &planned {
         layout.resize(index, options.replication_factor)?;
     }
+    planned.retain(|&index| layout.replicas[index].iter().all(|&id| layout.role(id) != Role::Cordoned));
     if options.balances {
         balance::racks(&mut layout, &planned);
         balance::replicas(&mut layout, &planned);
@@ -232,6 +236,9 @@ impl<'a> Layout<'a> {
         let wanted = replication_factor.unwrap_or(before.len());
         let mut kept: Vec<i32> =
             before.iter().copied().filter(|&id| self.role(id) != Role::Excluded).collect();
+        if kept.len() != before.len() || wanted != before.len() {
+            kept.retain(|&id| self.role(id) != Role::Cordoned);
+        }
         while kept.len() > wanted {
             let Some(dropped) = self.most_dispensable(index, &kept) else { break };
             kept.retain(|&id| id != dropped);
@@ -331,6 +338,23 @@ mod tests {
             plan(&there, &brokers(&[Eligible, Eligible, Frozen], None), PlanOptions::default()).unwrap(),
             []
         );
+    }
+
+    #[test]
+    fn no_new_assignment_names_a_cordoned_broker() {
+        use Role::{Cordoned, Eligible, Excluded};
+        let there =
+            [placed("a-0", &[1, 3]), placed("a-1", &[1, 3]), placed("a-2", &[4, 3]), placed("a-3", &[1, 4])];
+        let brokers = brokers(&[Eligible, Eligible, Cordoned, Excluded, Eligible], None);
+        for balances in [false, true] {
+            let changes = plan(&there, &brokers, PlanOptions { balances, ..Default::default() }).unwrap();
+            let changed: Vec<i32> = changes.iter().map(|change| change.partition.partition).collect();
+            assert_eq!(changed, [2, 3], "the others keep their replicas on broker 3");
+            assert!(
+                changes.iter().all(|change| change.to.len() == 2 && !change.to.contains(&3)),
+                "{changes:?}"
+            );
+        }
     }
 
     #[test]

@@ -16,7 +16,7 @@ use klamm_types::{TopicPartition, parse_duration, plural};
 
 use super::assignment::{RequestedAssignments, Source, Targets};
 use super::ids;
-use super::snapshot::{Snapshot, TIMEOUT_MS, ongoing};
+use super::snapshot::{Sizes, Snapshot, TIMEOUT_MS, ongoing};
 use super::throttle::{self, Cleared, Moving, Rate};
 use super::watch::Watch;
 
@@ -171,7 +171,16 @@ async fn check(
     output: &mut Output,
 ) -> Result<bool, ClientError> {
     let (_, registered) = brokers::registered(cluster).await?;
-    let mut is_possible = true;
+    let to_begin = targets.iter().filter(|(partition, _)| states[*partition] == State::NotStarted);
+    let named: BTreeSet<i32> = to_begin.flat_map(|(_, target)| target).copied().collect();
+    let alive = snapshot.metadata.brokers.keys().copied().filter(|broker| named.contains(&broker.0));
+    let cordoned = Sizes::query(cluster, alive.collect::<Vec<_>>(), []).await.cordoned;
+    for id in &cordoned {
+        output.error(format_args!(
+            "a new assignment cannot name broker {id}: all of its log directories are cordoned (cordoned.log.dirs)"
+        ));
+    }
+    let mut is_possible = cordoned.is_empty();
     let mut down = BTreeSet::new();
     for (partition, target) in targets {
         for id in target {

@@ -64,6 +64,8 @@ pub(super) struct Sizes {
     by_replica: BTreeMap<(TopicPartition, i32), u64>,
     /// Offline log directories and failed requests, by broker.
     pub(super) errors: BTreeMap<i32, String>,
+    /// The brokers whose online log directories are all cordoned.
+    pub(super) cordoned: BTreeSet<i32>,
 }
 
 impl Sizes {
@@ -104,6 +106,10 @@ impl Sizes {
     }
 
     fn add(&mut self, broker: i32, dirs: Vec<queries::LogDir>) {
+        let online = || dirs.iter().filter(|dir| dir.error.is_none());
+        if online().next().is_some() && online().all(|dir| dir.is_cordoned) {
+            self.cordoned.insert(broker);
+        }
         for dir in dirs {
             if let Some(error) = dir.error {
                 self.errors.insert(broker, format!("log directory {}: {error}", dir.path));

@@ -2,11 +2,14 @@
 //! commit.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::no_op_record::NoOpRecord;
 use klamm_types::LeaderEpoch;
 
 use super::super::decision::{Context, Decision, DecisionResponse, Rejection};
+use super::super::features::QuorumFeatures;
 use super::super::job::{Job, Pending, decide_all, due};
 use super::super::quorum::{QuorumLog, RoleName};
 use super::super::sessions::BrokerSessions;
@@ -42,7 +45,13 @@ impl Member {
         let timeout_ms = self.config.cluster.session_timeout_ms;
         let image = Arc::clone(&self.image);
         let colocated = self.is_standalone().then_some(self.node_id);
-        let sessions = BrokerSessions::new(&image, timeout_ms, colocated, self.clock.elapsed_ms());
+        let mut sessions = BrokerSessions::new(&image, timeout_ms, colocated, self.clock.elapsed_ms());
+        let is_broker = self.config.quorum.as_ref().is_some_and(|quorum| quorum.is_broker);
+        if is_broker && self.shared.broker_epoch.load(Ordering::Relaxed) < 0 {
+            // This process holds the node's directories, so the registered incarnation of its broker is gone.
+            sessions.lose(self.node_id);
+        }
+        self.last_append_ms = self.clock.elapsed_ms();
         self.active = Some(ActiveTerm::with_sessions(self.quorum.epoch(), image, sessions));
         if !self.is_standalone() {
             tracing::info!(epoch = self.quorum.epoch().0, "this node is the active controller");
@@ -66,14 +75,44 @@ impl Member {
 
     /// The monotonic time of the active controller's next timer.
     pub(super) fn active_deadline_ms(&self) -> i64 {
-        let deadline_ms = self.active.as_ref().and_then(ActiveTerm::next_deadline_ms);
-        deadline_ms.unwrap_or(i64::MAX)
+        self.term_deadline_ms().min(self.no_op_deadline_ms())
     }
 
-    /// Runs the timers that are due: broker session expiry and periodic leader elections.
+    fn term_deadline_ms(&self) -> i64 {
+        self.active.as_ref().and_then(ActiveTerm::next_deadline_ms).unwrap_or(i64::MAX)
+    }
+
+    /// When an idle log gets a NoOpRecord, by whose age Apache Kafka's nodes measure their metadata lag. Nobody follows
+    /// the log of a standalone node.
+    fn no_op_deadline_ms(&self) -> i64 {
+        let interval_ms = self.config.metadata_log.max_idle_interval_ms;
+        let is_idle = self.active.as_ref().is_some_and(|active| !active.is_waiting());
+        match is_idle && interval_ms > 0 && !self.is_standalone() {
+            true => self.last_append_ms.saturating_add(interval_ms),
+            false => i64::MAX,
+        }
+    }
+
+    /// Runs the timers that are due: broker session expiry, periodic leader elections and no-op records.
     pub(super) fn tick_active(&mut self) {
-        if self.active_deadline_ms() <= self.clock.elapsed_ms() {
+        if self.term_deadline_ms() <= self.clock.elapsed_ms() {
             self.decide(vec![due()]);
+        }
+        if self.no_op_deadline_ms() <= self.clock.elapsed_ms() {
+            let no_op =
+                |_: &mut Context<'_>| Decision { records: vec![NoOpRecord::default().into()], response: () };
+            self.decide(vec![Box::new(Pending::detached(no_op))]);
+        }
+    }
+
+    fn quorum_features(&self) -> QuorumFeatures {
+        let membership = self.quorum.membership();
+        let kraft_version = membership.kraft_version();
+        let unready = || self.quorum.upgraded_voters(&self.own_voter).err();
+        QuorumFeatures {
+            voters: membership.voters().iter().map(|voter| voter.key.id).collect(),
+            kraft_version,
+            unready_voter: (kraft_version < 1).then(unready).flatten(),
         }
     }
 
@@ -81,7 +120,9 @@ impl Member {
     /// failed: the handle then retries elsewhere, or rejects them.
     pub(super) fn decide(&mut self, mut group: Vec<Box<dyn Job>>) {
         let elapsed_ms = self.clock.elapsed_ms();
+        let quorum = self.quorum_features();
         let Some(active) = &mut self.active else { return };
+        active.quorum = quorum;
         let now_ms = self.clock.now_ms();
         let epoch = active.epoch();
         let (mut builder, mut decision_state) = active.decision_state(TermContext {
@@ -105,13 +146,20 @@ impl Member {
                 return group.into_iter().for_each(|job| job.respond(Some(&rejection)));
             }
         };
+        let upgrades = active.quorum.kraft_version > self.quorum.membership().kraft_version();
         let appended_at = self.clock.elapsed();
         if !self.append(epoch, &appends) {
             return;
         }
+        if upgrades {
+            // The control records come last, because the decisions have counted on their own offsets.
+            let now_ms = self.now_ms();
+            self.guard(|member| member.quorum.upgrade(now_ms, &member.own_voter));
+        }
         let end_offset = self.quorum.log().end_offset();
         if !appends.is_empty() {
             self.uncommitted.appended(end_offset, appended_at);
+            self.last_append_ms = elapsed_ms;
         }
         let Some(active) = &mut self.active else { return };
         let builder = Some(builder).filter(|_| !appends.is_empty());

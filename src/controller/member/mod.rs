@@ -6,7 +6,8 @@
 //! metadata is ever published. Followers and observers publish up to the high watermark. After a disk failure the node
 //! stops taking part in the quorum.
 //!
-//! A standalone node is a quorum of one. It elects itself while it starts, and has no peers to call ([`standalone`]).
+//! A standalone node is a quorum of one. It elects itself while it starts, and registers its own broker
+//! ([`standalone`]). If it has a controller listener, it becomes a member of a cluster when another node joins.
 
 mod active;
 mod describe;
@@ -42,7 +43,8 @@ use super::error::ControllerError;
 use super::job::{Job, level_of};
 use super::metrics::Uncommitted;
 use super::quorum::{
-    CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, VoterChangeRequest,
+    CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, Request, Response, Voter,
+    VoterChangeRequest,
 };
 use super::snapshots::SnapshotInfo;
 use super::thread::{Command, Shared, write_snapshot};
@@ -65,8 +67,8 @@ pub struct Leader {
 
 /// Quorum-related commands for the controller thread.
 pub(super) enum MemberCommand {
-    /// A request from another node.
-    Request { request: Request, reply: oneshot::Sender<Response> },
+    /// A request from another node, with the name of the listener on which it arrived.
+    Request { request: Request, listener: Arc<str>, reply: oneshot::Sender<Response> },
     /// The result of a request to another node.
     Response { call: u64, result: Result<Response, CallFailure> },
     /// AddRaftVoter or RemoveRaftVoter.
@@ -92,9 +94,14 @@ pub(super) struct Member {
     clock: Arc<dyn Clock>,
     /// The wall-clock time at monotonic time zero. Elections must not be affected by wall-clock jumps.
     epoch_ms: i64,
-    /// `None` on a standalone node.
+    /// This node as the log describes it once its voters are dynamic.
+    own_voter: Voter,
+    /// The monotonic time of the active controller's last append.
+    last_append_ms: i64,
+    /// `None` on a standalone node without a controller listener.
     peers: Option<(Peers, JoinHandle<()>)>,
-    replies: HashMap<u64, oneshot::Sender<Response>>,
+    /// The waiting requests by token, each with its listener.
+    replies: HashMap<u64, (oneshot::Sender<Response>, Arc<str>)>,
     next_token: u64,
     /// This thread's command channel, for the snapshot thread.
     commands: Weak<Mutex<Option<Sender<Command>>>>,
@@ -158,15 +165,15 @@ impl Member {
     fn take_member(&mut self, command: MemberCommand) {
         let now_ms = self.now_ms();
         match command {
-            MemberCommand::Request { request, reply } => {
-                let token = self.token(reply);
+            MemberCommand::Request { request, listener, reply } => {
+                let token = self.token(reply, listener);
                 self.guard(|member| member.quorum.request(now_ms, token, request));
             }
             MemberCommand::Response { call, result } => {
                 self.guard(|member| member.quorum.response(now_ms, call, result));
             }
             MemberCommand::ChangeVoters { request, reply } => {
-                let token = self.token(reply);
+                let token = self.token(reply, Arc::default());
                 self.guard(|member| member.quorum.change_voters(now_ms, token, request));
             }
             MemberCommand::Describe(reply) => {
@@ -178,9 +185,9 @@ impl Member {
         self.send_outputs();
     }
 
-    fn token(&mut self, reply: oneshot::Sender<Response>) -> u64 {
+    fn token(&mut self, reply: oneshot::Sender<Response>, listener: Arc<str>) -> u64 {
         self.next_token += 1;
-        self.replies.insert(self.next_token, reply);
+        self.replies.insert(self.next_token, (reply, listener));
         self.next_token
     }
 
@@ -201,7 +208,7 @@ impl Member {
     }
 
     fn is_standalone(&self) -> bool {
-        self.peers.is_none()
+        !*self.shared.is_member.borrow()
     }
 
     fn has_failed(&self) -> bool {
@@ -251,6 +258,7 @@ impl Member {
         if let Err(error) = self.advance() {
             return self.fail(&error.to_string());
         }
+        self.note_other_nodes();
         self.send_outputs();
         self.publish_leader();
     }
@@ -264,8 +272,9 @@ impl Member {
                         let _ = peers.send(Outgoing { call, endpoint, request });
                     }
                 }
-                Output::Answer { token, response } => {
-                    if let Some(reply) = self.replies.remove(&token) {
+                Output::Answer { token, mut response } => {
+                    if let Some((reply, listener)) = self.replies.remove(&token) {
+                        self.quorum.address_for(&listener, &mut response);
                         let _ = reply.send(response);
                     }
                 }

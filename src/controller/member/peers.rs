@@ -106,6 +106,9 @@ async fn run(
                 {
                     CallFailure::Refused
                 }
+                ConnectionError::Encode { .. } | ConnectionError::UnsupportedVersion { .. } => {
+                    CallFailure::Unsupported
+                }
                 _ => CallFailure::Lost,
             });
             // The controller thread may have stopped.

@@ -1,6 +1,8 @@
 //! The broker of a standalone node. It starts and stops with its controller, so it sends no registration and no
 //! heartbeats: the controller registers and unfences it at startup, and fences it at shutdown.
 
+use std::sync::atomic::Ordering;
+
 use klamm_metadata::MetadataRecord;
 use klamm_metadata::record::LEVEL_CONTROLLER_REGISTRATION;
 use tokio::sync::oneshot;
@@ -41,7 +43,20 @@ impl Member {
             Box::new(move |context| {
                 elect_after_restart(context.image(), context.static_config, &node, was_clean)
             }),
-        ])
+        ])?;
+        let epoch = self.image.broker(node_id).map_or(-1, |broker| broker.epoch);
+        self.shared.broker_epoch.store(epoch, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Ends the standalone operation once another broker has registered or another voter was added.
+    pub(super) fn note_other_nodes(&self) {
+        let has_others =
+            || !self.quorum.is_only_voter() || self.image.brokers().keys().any(|id| *id != self.node_id);
+        if self.is_standalone() && self.peers.is_some() && has_others() {
+            tracing::info!("another node has joined: this node is no longer standalone");
+            self.shared.is_member.send_replace(true);
+        }
     }
 
     /// Fences the broker, so that the next one on this directory need not wait for its session to expire.

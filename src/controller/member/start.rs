@@ -24,7 +24,7 @@ use super::super::{Commands, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
 use super::{Leader, Member, MemberCommand, QuorumDescription, peers};
 
-/// Additional options for a node of a cluster.
+/// Additional options for a node of a cluster, or a standalone node that others may join.
 #[derive(Clone, Debug)]
 pub struct MemberOptions {
     /// The ids and endpoints in `controller.quorum.voters`.
@@ -33,6 +33,10 @@ pub struct MemberOptions {
     pub bootstrap: Vec<Endpoint>,
     /// This node's controller listeners; empty on a broker-only node.
     pub endpoints: Vec<Endpoint>,
+    /// The first of `controller.listener.names`.
+    pub listener: String,
+    /// The metadata has no other broker or voter, so the node starts standalone.
+    pub is_alone: bool,
     pub settings: QuorumSettings,
     /// The options for connecting to other controllers.
     pub calls: ConnectionOptions,
@@ -50,6 +54,15 @@ fn controller_endpoint(options: &ControllerOptions) -> BrokerEndpoint {
     })
 }
 
+fn own_voter(options: &ControllerOptions, cluster: Option<&MemberOptions>) -> Voter {
+    let BrokerEndpoint { name, host, port, .. } = controller_endpoint(options);
+    Voter {
+        key: ReplicaKey::new(options.node_id, options.metadata_dir_id),
+        endpoints: cluster.map_or_else(|| vec![Endpoint { name, host, port }], |it| it.endpoints.clone()),
+        kraft_versions: (0, 1),
+    }
+}
+
 fn open_log(
     found: &FoundMetadata,
     options: &ControllerOptions,
@@ -63,7 +76,7 @@ fn open_log(
         now_ms: options.clock.now_ms(),
     };
     let clock = Arc::clone(&options.clock);
-    let Some(cluster) = cluster else {
+    let Some(cluster) = cluster.filter(|cluster| !cluster.is_alone) else {
         let BrokerEndpoint { name, host, port, .. } = controller_endpoint(options);
         return ReplicaLog::open_standalone(&home, found, Endpoint { name, host, port }, clock);
     };
@@ -85,7 +98,10 @@ impl Member {
         let Opened { log, local, membership, may_vote, image } = open_log(found, options, cluster)?;
         let shared = Shared::new(image, log.newest(), membership.kraft_version());
         *shared.voter_ids.lock() = membership.voter_ids();
+        let is_member = cluster.is_some_and(|cluster| !cluster.is_alone);
+        shared.is_member.send_replace(is_member);
         let quorum = QuorumOptions {
+            listener: cluster.map(|cluster| cluster.listener.clone()).unwrap_or_default(),
             local,
             endpoints: cluster.map(|cluster| cluster.endpoints.clone()).unwrap_or_default(),
             bootstrap: cluster.map(|cluster| cluster.bootstrap.clone()).unwrap_or_default(),
@@ -130,6 +146,8 @@ impl Member {
             cluster_id,
             clock: Arc::clone(&options.clock),
             epoch_ms,
+            own_voter: own_voter(options, cluster),
+            last_append_ms: 0,
             peers: peers.transpose()?,
             replies: HashMap::new(),
             next_token: 0,
@@ -144,7 +162,7 @@ impl Controller {
     /// Formats the directory if nothing was found, joins the quorum and starts the controller thread.
     ///
     /// A node of a `cluster` returns immediately, with the image of its newest snapshot until the quorum reports what
-    /// is committed. Without one the node is standalone: when this returns it leads a new epoch, and its broker is
+    /// is committed. Without one, or alone in it, the node is standalone: when this returns it leads a new epoch, and its broker is
     /// registered and unfenced.
     pub fn start_on(
         found: &FoundMetadata,
@@ -167,7 +185,7 @@ impl Controller {
         let (sender, receiver) = mpsc::channel();
         *commands.lock() = Some(sender);
         let (shared, cluster_id) = (Arc::clone(&member.shared), Arc::clone(&member.cluster_id));
-        let is_member = cluster.is_some();
+        let has_peers = cluster.is_some();
         let calls = cluster.map(|cluster| cluster.calls).unwrap_or_default();
         Ok(Self {
             shared,
@@ -176,8 +194,9 @@ impl Controller {
             node_id: options.node_id,
             cluster_id,
             config: options.config,
-            is_member,
+            has_peers,
             forwards: true,
+            envelope: None,
             client: None,
             channel: Channel::new(options.node_id, options.clock, calls),
         })
@@ -189,9 +208,10 @@ impl Controller {
         self.shared.leader.subscribe()
     }
 
-    /// Handles another node's request. `None` if this node is standalone, or has left the quorum.
-    pub async fn quorum_request(&self, request: Request) -> Option<Response> {
-        self.cluster_request(|reply| MemberCommand::Request { request, reply }).await
+    /// Handles another node's request, which arrived on `listener`. `None` if this node accepts no other nodes, or has
+    /// left the quorum.
+    pub async fn quorum_request(&self, request: Request, listener: Arc<str>) -> Option<Response> {
+        self.cluster_request(|reply| MemberCommand::Request { request, listener, reply }).await
     }
 
     /// Changes the set of voters, if this node leads. `None` as for [`Controller::quorum_request`].
@@ -203,7 +223,7 @@ impl Controller {
         &self,
         command: impl FnOnce(oneshot::Sender<Response>) -> MemberCommand,
     ) -> Option<Response> {
-        if !self.is_member {
+        if !self.has_peers {
             return None;
         }
         let (reply, response) = oneshot::channel();

@@ -9,7 +9,7 @@ use super::leader::encoded;
 use super::log::{LogFailure, QuorumLog};
 use super::message::{Request, Response, UpdateVoter};
 use super::role::Role;
-use super::voters::{ReplicaKey, Voter, VoterSet};
+use super::voters::{Endpoint, ReplicaKey, Voter, VoterSet};
 use super::{CallFailure, Quorum};
 
 /// The versions of `kraft.version` that this node supports.
@@ -67,12 +67,13 @@ impl Change {
 type Refused = (ErrorCode, String);
 
 /// The error message for a new voter whose controller listener does not respond.
-fn unreachable_voter(voter: &Voter, failure: CallFailure) -> String {
+fn unreachable_voter(voter: &Voter, listener: &str, failure: CallFailure) -> String {
     let id = voter.key.id;
-    let address = voter.endpoints.first().map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
+    let endpoint = Endpoint::named(&voter.endpoints, listener).or(voter.endpoints.first());
+    let address = endpoint.map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
     let what = match failure {
         CallFailure::Refused => "nothing listens",
-        CallFailure::Lost => "no controller is responding",
+        CallFailure::Lost | CallFailure::Unsupported => "no controller is responding",
     };
     format!(
         "Node {id} was not added: {what} at {address}. Check the address, or restart the node with a controller \
@@ -219,16 +220,17 @@ impl<L: QuorumLog> Quorum<L> {
         if change.deadline_ms <= now_ms {
             let Some(change) = leader_state.change.take() else { return Ok(()) };
             let message = match &change.stage {
-                Stage::CheckingVersions { voter, .. } => unreachable_voter(voter, CallFailure::Lost),
+                Stage::CheckingVersions { voter, .. } => {
+                    unreachable_voter(voter, &self.listener, CallFailure::Lost)
+                }
                 Stage::Committing { .. } => "The change was not committed in time.".to_owned(),
             };
             self.abort_change(&change, ErrorCode::RequestTimedOut, &message);
             return Ok(());
         }
-        if let Stage::CheckingVersions { voter, .. } = &change.stage
-            && let Some(endpoint) = voter.endpoints.first().cloned()
-        {
-            let id = voter.key.id;
+        let Stage::CheckingVersions { voter, .. } = &change.stage else { return Ok(()) };
+        let (id, endpoints) = (voter.key.id, voter.endpoints.clone());
+        if let Some(endpoint) = self.reachable(&endpoints) {
             self.send(now_ms, id, endpoint, Request::ApiVersions);
         }
         Ok(())
@@ -241,7 +243,7 @@ impl<L: QuorumLog> Quorum<L> {
             Some(Change { kind: Kind::Change, stage: Stage::CheckingVersions { voter, .. }, .. })
                 if voter.key.id == target =>
             {
-                unreachable_voter(voter, failure)
+                unreachable_voter(voter, &self.listener, failure)
             }
             _ => return,
         };
@@ -322,6 +324,7 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         let error = match self.check_change() {
+            _ if self.membership.kraft_version() < 1 => self.note_static_voter(update.voter),
             Err((error, _)) => error,
             Ok(()) if update.voter.endpoints.is_empty() => ErrorCode::InvalidRequest,
             Ok(()) => match self.membership.voters().get(update.voter.key.id) {

@@ -129,6 +129,20 @@ impl<L: QuorumLog> Quorum<L> {
         Ok(())
     }
 
+    /// A voter of Kafka 3 has no pre-vote. Only a real election can show whether it would vote for this node, so it
+    /// counts as granting.
+    pub(super) fn handle_unsupported_pre_vote(&mut self, now_ms: i64, target: i32) -> Result<(), LogFailure> {
+        if let Role::Prospective { ballot, .. } = &mut self.role {
+            ballot.record(target, true);
+            return self.count(now_ms);
+        }
+        // A node that may not vote yet learns of the leader from the responses to its pre-votes, or else to a fetch.
+        if let Some(endpoint) = self.voter_endpoint(target) {
+            self.send(now_ms, target, endpoint, Request::Fetch(self.next_fetch(0)));
+        }
+        Ok(())
+    }
+
     /// Changes the role if the election is won or lost.
     fn count(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let voters = self.membership.voters();
@@ -172,7 +186,7 @@ impl<L: QuorumLog> Quorum<L> {
         } else if self.is_unknown_voter(begin.leader_id, begin.epoch) {
             ErrorCode::InconsistentVoterSet
         } else {
-            let endpoint = begin.leader_endpoints.first().cloned();
+            let endpoint = self.reachable(&begin.leader_endpoints);
             let leadership = Leadership { leader_id: Some(begin.leader_id), epoch: begin.epoch, endpoint };
             self.learn(now_ms, &leadership)?;
             ErrorCode::None
@@ -194,7 +208,7 @@ impl<L: QuorumLog> Quorum<L> {
             let leadership = self.leadership();
             return Ok(Response::EndEpoch { error: ErrorCode::InconsistentVoterSet, leadership });
         }
-        let endpoint = end.leader_endpoints.first().cloned();
+        let endpoint = self.reachable(&end.leader_endpoints);
         self.learn(now_ms, &Leadership { leader_id: Some(end.leader_id), epoch: end.epoch, endpoint })?;
         let place = end.preferred.iter().position(|preferred| preferred.matches(&self.local));
         let wait_ms = match place {
@@ -435,6 +449,7 @@ impl<L: QuorumLog> Quorum<L> {
             has_fetched: false,
             download: None,
             update_due_ms: now_ms,
+            has_updated_leader: false,
         }));
         Ok(())
     }

@@ -9,7 +9,6 @@ use super::Quorum;
 use super::log::{AppendRefused, LogFailure, QuorumLog};
 use super::message::{AddVoter, Content, EpochEnd, FetchSnapshot, Fetched, Leadership, Request, UpdateVoter};
 use super::role::Role;
-use super::voters::Voter;
 
 /// The interval between UpdateRaftVoter or AddRaftVoter requests.
 const UPDATE_EVERY_MS: i64 = 3_000;
@@ -53,18 +52,19 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// The voter request to send between two fetches, if any. UpdateRaftVoter reports changed endpoints, or reclaims
     /// the node's place after it lost its directory and caught up again. AddRaftVoter joins the quorum if
-    /// `controller.quorum.auto.join.enable` is set.
+    /// `controller.quorum.auto.join.enable` is set. A static voter describes itself once to each leader, which needs
+    /// that to upgrade `kraft.version`.
     fn voter_request_due(&mut self, now_ms: i64) -> Option<Request> {
-        if self.membership.kraft_version() < 1 || self.endpoints.is_empty() {
+        if self.endpoints.is_empty() {
             return None;
         }
-        let voter = Voter {
-            key: self.local,
-            endpoints: self.endpoints.clone(),
-            kraft_versions: super::change::KRAFT_VERSIONS,
-        };
+        let voter = self.own_voter();
+        let is_static = self.membership.kraft_version() < 1;
         let joins = self.settings.joins && self.may_vote;
         let is_due = match self.membership.voters().get(self.local.id) {
+            known if is_static => {
+                known.is_some() && matches!(&self.role, Role::Follower(it) if !it.has_updated_leader)
+            }
             Some(known) if known.key == self.local => {
                 self.reclaims_voter_id = false;
                 *known != voter
@@ -96,6 +96,12 @@ impl<L: QuorumLog> Quorum<L> {
         } else {
             Request::UpdateVoter(UpdateVoter { epoch: self.state.epoch, voter })
         })
+    }
+
+    pub(super) fn handle_update_voter_response(&mut self, error: ErrorCode) {
+        if let Role::Follower(following) = &mut self.role {
+            following.has_updated_leader |= matches!(error, ErrorCode::None | ErrorCode::UnsupportedVersion);
+        }
     }
 
     /// Handles a Fetch response.

@@ -46,6 +46,8 @@ pub(super) struct LeaderState {
     pub heard: std::collections::BTreeSet<i32>,
     pub delayed: Vec<DelayedFetch>,
     pub change: Option<Change>,
+    /// The static voters as they have described themselves in this epoch.
+    pub described: BTreeMap<i32, Voter>,
     /// When the next BeginQuorumEpoch is due.
     pub notify_due_ms: i64,
 }
@@ -99,6 +101,7 @@ impl<L: QuorumLog> Quorum<L> {
             heard: std::collections::BTreeSet::new(),
             delayed: Vec::new(),
             change: None,
+            described: BTreeMap::new(),
             notify_due_ms: now_ms,
         })));
         self.append_and_flush(now_ms, &begin)?;
@@ -122,11 +125,19 @@ impl<L: QuorumLog> Quorum<L> {
         let mut batch = BatchBuilder::new(Compression::NONE).control();
         batch.append_control(now_ms, ControlType::LeaderChange, &encoded(&change, 0)?);
         if let Some(voters) = self.initial_voters() {
-            let kraft = KRaftVersionRecord { kraft_version: 1, ..KRaftVersionRecord::default() };
-            batch.append_control(now_ms, ControlType::KRaftVersion, &encoded(&kraft, 0)?);
+            append_dynamic_voters(&mut batch, now_ms, &voters)?;
+        } else if let Some(voters) = self.voters_with_own_endpoints() {
             batch.append_control(now_ms, ControlType::KRaftVoters, &encoded(&voters.to_record(), 0)?);
         }
         batch.build().map(|bytes| bytes.to_vec()).map_err(|error| LogFailure(error.to_string()))
+    }
+
+    /// The corrected voters, if the log has other endpoints for this node. A leader cannot send UpdateRaftVoter.
+    fn voters_with_own_endpoints(&self) -> Option<VoterSet> {
+        let voters = self.membership.voters();
+        let known = voters.get(self.local.id).filter(|known| known.key == self.local)?;
+        let is_outdated = self.endpoints.iter().any(|endpoint| !known.endpoints.contains(endpoint));
+        (is_outdated && self.membership.kraft_version() > 0).then(|| voters.with(self.own_voter()))
     }
 
     /// The voters of a new cluster, with the directory ids they reported, or those of the bootstrap snapshot.
@@ -345,6 +356,18 @@ impl<L: QuorumLog> Quorum<L> {
             leader_state.replicas.values().filter(|progress| !voters.contains(&progress.key)).copied();
         voters.iter().map(of_voter).chain(observers).collect()
     }
+}
+
+/// Adds the control records that set `kraft.version` to 1 and store the voters.
+pub(super) fn append_dynamic_voters(
+    batch: &mut BatchBuilder,
+    now_ms: i64,
+    voters: &VoterSet,
+) -> Result<(), LogFailure> {
+    let kraft = KRaftVersionRecord { kraft_version: 1, ..KRaftVersionRecord::default() };
+    batch.append_control(now_ms, ControlType::KRaftVersion, &encoded(&kraft, 0)?);
+    batch.append_control(now_ms, ControlType::KRaftVoters, &encoded(&voters.to_record(), 0)?);
+    Ok(())
 }
 
 pub(super) fn encoded<M: Message>(message: &M, version: i16) -> Result<bytes::Bytes, LogFailure> {

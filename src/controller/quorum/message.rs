@@ -195,6 +195,18 @@ impl Response {
             Self::Fetch(fetched) => fetched.error,
         }
     }
+
+    pub(super) fn leadership_mut(&mut self) -> Option<&mut Leadership> {
+        match self {
+            Self::Vote { leadership, .. }
+            | Self::BeginEpoch { leadership, .. }
+            | Self::EndEpoch { leadership, .. }
+            | Self::FetchSnapshot { leadership, .. }
+            | Self::UpdateVoter { leadership, .. }
+            | Self::Fetch(Fetched { leadership, .. }) => Some(leadership),
+            Self::VoterChange { .. } | Self::ApiVersions { .. } => None,
+        }
+    }
 }
 
 /// See [`Response::Fetch`].

@@ -18,6 +18,7 @@ mod leader;
 mod log;
 mod message;
 mod role;
+mod upgrade;
 mod voters;
 pub mod wire;
 
@@ -79,6 +80,8 @@ pub struct QuorumOptions {
     pub local: ReplicaKey,
     /// This node's controller listeners; empty on a broker-only node.
     pub endpoints: Vec<Endpoint>,
+    /// The name of the listener on which it connects to controllers: the first of `controller.listener.names`.
+    pub listener: String,
     /// Where an observer that knows no voters looks for the leader (`controller.quorum.bootstrap.servers`).
     pub bootstrap: Vec<Endpoint>,
     /// The voters from the configuration, the snapshot and the log.
@@ -99,6 +102,8 @@ pub enum CallFailure {
     Refused,
     /// A network error or a timeout.
     Lost,
+    /// The peer supports no version of the API that can carry the request.
+    Unsupported,
 }
 
 /// An action for the owner of the state machine.
@@ -142,6 +147,7 @@ pub struct Quorum<L> {
     log: L,
     local: ReplicaKey,
     endpoints: Vec<Endpoint>,
+    listener: String,
     bootstrap: Vec<Endpoint>,
     membership: Membership,
     state: ElectionState,
@@ -168,6 +174,7 @@ impl<L: QuorumLog> Quorum<L> {
             log,
             local: options.local,
             endpoints: options.endpoints,
+            listener: options.listener,
             bootstrap: options.bootstrap,
             membership: options.membership,
             state: options.state,
@@ -250,6 +257,14 @@ impl<L: QuorumLog> Quorum<L> {
         // The request has expired, or was sent in a previous role.
         let Some((target, open)) = self.calls.end(call) else { return Ok(()) };
         match result {
+            Err(CallFailure::Unsupported)
+                if matches!(open.request, Request::Vote(Vote { pre_vote: true, .. })) =>
+            {
+                self.handle_unsupported_pre_vote(now_ms, target)?;
+            }
+            Err(CallFailure::Unsupported) if matches!(open.request, Request::UpdateVoter(_)) => {
+                self.handle_update_voter_response(ErrorCode::UnsupportedVersion);
+            }
             Err(failure) => {
                 let until_ms = now_ms + self.settings.retry_backoff_ms;
                 self.calls.back_off(target, until_ms);
@@ -288,7 +303,8 @@ impl<L: QuorumLog> Quorum<L> {
                 let part = follower::Part { error, size, position, bytes };
                 self.handle_fetch_snapshot_response(now_ms, target, &asked, &leadership, &part)
             }
-            (Request::UpdateVoter(_), Response::UpdateVoter { leadership, .. }) => {
+            (Request::UpdateVoter(_), Response::UpdateVoter { error, leadership }) => {
+                self.handle_update_voter_response(error);
                 self.learn(now_ms, &leadership)
             }
             (Request::ApiVersions, Response::ApiVersions { error, kraft_versions }) => {
@@ -465,14 +481,14 @@ impl<L: QuorumLog> Quorum<L> {
     /// The other voters and their endpoints.
     fn other_voters(&self) -> Vec<(ReplicaKey, Endpoint)> {
         let others = self.membership.voters().iter().filter(|voter| voter.key.id != self.local.id);
-        others.filter_map(|voter| Some((voter.key, voter.endpoints.first()?.clone()))).collect()
+        others.filter_map(|voter| Some((voter.key, self.reachable(&voter.endpoints)?))).collect()
     }
 
     /// The current leader and epoch as known to this node.
     pub fn leadership(&self) -> Leadership {
         let endpoint = match (&self.role, self.state.leader_id) {
             (Role::Follower(following), _) => Some(following.endpoint.clone()),
-            (_, Some(leader)) if leader == self.local.id => self.endpoints.first().cloned(),
+            (_, Some(leader)) if leader == self.local.id => self.reachable(&self.endpoints),
             (_, Some(leader)) => self.voter_endpoint(leader),
             (_, None) => None,
         };
@@ -482,7 +498,32 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     fn voter_endpoint(&self, id: i32) -> Option<Endpoint> {
-        self.membership.voters().get(id).and_then(|voter| voter.endpoints.first().cloned())
+        self.membership.voters().get(id).and_then(|voter| self.reachable(&voter.endpoints))
+    }
+
+    /// The endpoint to connect to among a node's `endpoints`. The listener's name determines the security protocol.
+    fn reachable(&self, endpoints: &[Endpoint]) -> Option<Endpoint> {
+        Endpoint::named(endpoints, &self.listener).or(endpoints.first()).cloned()
+    }
+
+    /// Makes `response` name the leader's endpoint on `listener`, on which the request arrived.
+    pub fn address_for(&self, listener: &str, response: &mut Response) {
+        let Some(leadership) = response.leadership_mut() else { return };
+        let endpoints = match leadership.leader_id {
+            Some(id) if id == self.local.id => Some(&self.endpoints),
+            Some(id) if !listener.eq_ignore_ascii_case(&self.listener) => {
+                self.membership.voters().get(id).map(|voter| &voter.endpoints)
+            }
+            _ => None,
+        };
+        if let Some(endpoint) = endpoints.and_then(|endpoints| Endpoint::named(endpoints, listener)) {
+            leadership.endpoint = Some(endpoint.clone());
+        }
+    }
+
+    /// This node as it describes itself to the leader.
+    fn own_voter(&self) -> Voter {
+        Voter { key: self.local, endpoints: self.endpoints.clone(), kraft_versions: change::KRAFT_VERSIONS }
     }
 
     fn raise_high_watermark(&mut self, offset: Offset) {

@@ -64,6 +64,8 @@ pub(super) struct FollowerState {
     pub download: Option<(SnapshotId, u64)>,
     /// When the next UpdateRaftVoter or AddRaftVoter may be sent.
     pub update_due_ms: i64,
+    /// The leader has taken note of this static voter, or is too old to.
+    pub has_updated_leader: bool,
 }
 
 /// The results of one round of voting.

@@ -48,10 +48,16 @@ pub struct Endpoint {
     pub port: u16,
 }
 
+impl Endpoint {
+    pub(super) fn named<'a>(endpoints: &'a [Self], listener: &str) -> Option<&'a Self> {
+        endpoints.iter().find(|endpoint| endpoint.name.eq_ignore_ascii_case(listener))
+    }
+}
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Voter {
     pub key: ReplicaKey,
-    /// Only the first is used.
+    /// One for each of its controller listeners.
     pub endpoints: Vec<Endpoint>,
     /// The minimum and maximum `kraft.version` that it supports.
     pub kraft_versions: (i16, i16),

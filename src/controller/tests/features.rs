@@ -1,12 +1,10 @@
 //! UpdateFeatures.
 
+use klamm_metadata::ConfigResource;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 
 use super::*;
 use crate::features::update;
-
-/// Dynamic voters.
-const KRAFT_VERSION: i16 = 1;
 
 fn set(cluster: &mut Cluster, updates: &[(&str, i16, i8)], validate_only: bool) -> Vec<ErrorCode> {
     let key = |&(feature, max_version_level, upgrade_type): &(&str, i16, i8)| FeatureUpdateKey {
@@ -20,7 +18,7 @@ fn set(cluster: &mut Cluster, updates: &[(&str, i16, i8)], validate_only: bool) 
         validate_only,
         ..Default::default()
     };
-    let response = cluster.decide(|context| update(context, &request, KRAFT_VERSION));
+    let response = cluster.decide(|context| update(context, &request));
     let codes: Vec<_> = response.results.iter().map(|it| ErrorCode::from_wire(it.error_code)).collect();
     assert_eq!(response.error_code == 0, codes.iter().all(|code| *code == ErrorCode::None));
     codes
@@ -78,7 +76,7 @@ fn there_is_no_way_back_from_kafka_4_4_to_4_3() {
 }
 
 #[test]
-fn only_the_current_kraft_version_is_accepted() {
+fn kraft_version_never_goes_down() {
     let mut cluster = Cluster::new();
     let before = cluster.image.clone();
     let all = [
@@ -98,16 +96,51 @@ fn only_the_current_kraft_version_is_accepted() {
     for other in [("kraft.version", 0, 2), ("kraft.version", 0, 1), ("kraft.version", 2, 1)] {
         assert_eq!(set(&mut cluster, &[other], false), [ErrorCode::InvalidUpdateVersion], "{other:?}");
     }
-    let key = FeatureUpdateKey {
-        feature: "kraft.version".into(),
-        max_version_level: 1,
-        upgrade_type: 1,
+}
+
+#[test]
+fn kraft_version_rises_once_every_voter_has_reported_its_support() {
+    let mut cluster = Cluster::new();
+    cluster.quorum = QuorumFeatures { voters: vec![100], kraft_version: 0, unready_voter: Some(2) };
+    let upgrade = ("kraft.version", 1, 1);
+    assert_eq!(set(&mut cluster, &[upgrade], false), [ErrorCode::InvalidUpdateVersion]);
+    cluster.quorum.unready_voter = None;
+    assert_eq!(set(&mut cluster, &[upgrade], true), [ErrorCode::None]);
+    set(&mut cluster, &[upgrade, ("no.such", 1, 1)], false);
+    assert_eq!(cluster.quorum.kraft_version, 0, "it was only validated, or failed with the request");
+    assert_eq!(set(&mut cluster, &[upgrade], false), [ErrorCode::None]);
+    assert_eq!((cluster.quorum.kraft_version, cluster.image.feature("kraft.version")), (1, 0));
+}
+
+#[test]
+fn eligible_replicas_need_their_metadata_version_and_remove_min_isr_from_single_brokers() {
+    let mut cluster = Cluster::at_level(21, false);
+    let own = ConfigRecord {
+        resource_type: 4,
+        resource_name: "1".into(),
+        name: "min.insync.replicas".into(),
+        value: Some("3".into()),
         ..Default::default()
     };
-    let request = UpdateFeaturesRequest { feature_updates: vec![key], ..Default::default() };
-    let response = cluster.decide(|context| update(context, &request, 0));
-    let why = response.results[0].error_message.as_deref().unwrap();
-    assert!(why.contains("controller.quorum.voters"), "{why}");
+    cluster.write(vec![own.into()]);
+    let elr = ("eligible.leader.replicas.version", 1, 1);
+    assert_eq!(set(&mut cluster, &[elr], false), [ErrorCode::InvalidUpdateVersion]);
+    assert_eq!(
+        set(&mut cluster, &[elr, ("metadata.version", 22, 1)], false)[0],
+        ErrorCode::InvalidUpdateVersion
+    );
+    assert_eq!(set(&mut cluster, &[elr, ("metadata.version", 23, 1)], false), [ErrorCode::None; 2]);
+    assert!(cluster.image.configs(&ConfigResource::broker(1)).is_empty());
+    assert_eq!(cluster.image.configs(&ConfigResource::cluster_default())["min.insync.replicas"], "1");
+}
+
+#[test]
+fn no_level_changes_while_a_voter_has_not_registered() {
+    for (level, expected) in [(14, ErrorCode::None), (15, ErrorCode::InvalidUpdateVersion)] {
+        let mut cluster = Cluster::at_level(level, false);
+        cluster.quorum.voters = vec![100, 101];
+        assert_eq!(set(&mut cluster, &[("metadata.version", 21, 1)], false), [expected], "at level {level}");
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ use klamm_types::{LeaderEpoch, Offset, Uuid};
 use super::brokers::{FEATURES, NodeIdentity, register_broker as broker_record};
 use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
 use super::envelope::Client;
+use super::features::QuorumFeatures;
 use super::heartbeats::{connection_lost, heartbeat, tick};
 use super::mutations::MutationQuotas;
 use super::registrations::register_broker;
@@ -58,6 +59,7 @@ struct Cluster {
     /// The caller's permissions.
     authorization: Authorization,
     mutations: MutationQuotas,
+    quorum: QuorumFeatures,
 }
 
 impl Cluster {
@@ -78,6 +80,7 @@ impl Cluster {
             incarnations: 0,
             authorization: Authorization::ALL,
             mutations: MutationQuotas::default(),
+            quorum: QuorumFeatures { voters: vec![100], kraft_version: 1, unready_voter: None },
         };
         let finalised = FEATURES.iter().filter(|(name, ..)| is_elr_enabled || !name.starts_with("eligible"));
         let records = finalised.map(|&(name, .., default)| {
@@ -128,7 +131,9 @@ impl Cluster {
             cluster_id: CLUSTER_ID,
             authorization: self.authorization.clone(),
             client: None,
+            is_direct: false,
             mutations: &mut self.mutations,
+            quorum: &mut self.quorum,
             throttle_time_ms: 0,
         };
         let Decision { records, response } = decide(&mut context);

@@ -17,7 +17,10 @@ impl RunningNode {
         let endpoints = image.broker(id)?.endpoints.iter();
         let fitting = endpoints.filter(|endpoint| endpoint.security_protocol == protocol.id());
         // Prefer TCP: not all clients support Unix sockets.
-        let own = fitting.min_by_key(|endpoint| endpoint.port == 0)?;
+        let config = core.config();
+        let place =
+            |name: &str| config.advertised_listeners.iter().position(|listener| listener.name == name);
+        let own = fitting.min_by_key(|endpoint| (endpoint.port == 0, place(&endpoint.name)))?;
         // The metadata of a standalone node may still list the brokers of a former cluster.
         let is_alone = !core.controller.is_member();
         // Sorted by id, so that all nodes write the same list.

@@ -18,7 +18,7 @@ pub(super) struct Parts {
     pub(super) awaits_schemas: bool,
 }
 
-/// The broker serves clients when this returns. Only a broker of a cluster has a registration of its own.
+/// The broker serves clients when this returns. It has no registration if it accepts no other nodes.
 pub(super) async fn start(
     opened: Opened,
     parts: Parts,
@@ -35,8 +35,11 @@ pub(super) async fn start(
         clock,
         certificates,
         calls,
+        is_alone,
         ..
     } = opened;
+    directories.cordon(controller.broker_config().cordoned_log_dirs());
+    controller.note_cordoned_directories(directories.cordoned_ids());
     let controller_options = calls.controllers.clone();
     let mut broker = RunningBroker::start(BrokerOptions {
         node_id,
@@ -55,9 +58,11 @@ pub(super) async fn start(
     .await?;
     if let Some(registration) = &registration {
         let core = Arc::clone(broker.core());
-        let (unfenced, mut is_unfenced) = watch::channel(false);
+        let (unfenced, mut is_unfenced) = watch::channel(is_alone);
         broker.spawn(lifeline::watch(core.controller.clone(), node_id));
         broker.spawn(leaderless::watch(core.controller.clone(), core.config(), controller_options));
+        let clock = Arc::clone(&core.clock);
+        broker.spawn(lifecycle::register_controller(core.controller.clone(), registration.clone(), clock));
         broker.spawn_worker(lifecycle::run(core, registration.clone(), unfenced));
         let waited = is_unfenced.wait_for(|is_unfenced| *is_unfenced).await;
         waited.map_err(|_| StartError::Internal("the heartbeat task has stopped".to_owned()))?;
@@ -67,8 +72,8 @@ pub(super) async fn start(
 
 /// A broker of a cluster waits until its registration is committed: only then does the image say which logs are its own.
 async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
-    if !opened.controller.is_member() {
-        return Ok(None);
+    if opened.is_alone {
+        return Ok(opened.config.quorum.is_some().then(|| registration(opened)));
     }
     let registration = registration(opened);
     let Opened { controller, config, clock, calls, .. } = opened;

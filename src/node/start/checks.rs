@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::PathBuf;
 
-use klamm_controller::{Claimant, FoundMetadata, RemovedTopics};
+use klamm_controller::{Claimant, FoundMetadata, LOST_DIRECTORY, RemovedTopics};
 use klamm_server::AbsentDirectory;
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
@@ -16,9 +16,6 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::scan::{self, DirectoryScan};
 use crate::error::{Incomplete, StartError};
-
-/// Kafka's `DirectoryId.LOST`: the replica is in a failed directory whose id is unknown.
-const LOST: Uuid = Uuid::ONE;
 
 /// Problems that do not prevent the start.
 #[derive(Debug, Default)]
@@ -231,6 +228,6 @@ impl StandaloneChecks<'_> {
             [] => self.is_clean(),
             _ => self.absent_ids().next().is_some(),
         };
-        !self.has_failed_directory && (is_disk_absent || directory == LOST)
+        !self.has_failed_directory && (is_disk_absent || directory == LOST_DIRECTORY)
     }
 }

@@ -27,6 +27,7 @@ use tokio::task::JoinSet;
 use tracing::{info, warn};
 
 use super::Prepared;
+use super::directories::Validated;
 use super::listeners::ControllerListeners;
 use super::quorum::cluster_id_of_voters;
 use crate::error::StartError;
@@ -71,17 +72,26 @@ enum ClusterIdResponse {
 impl ClusterIdDiscovery {
     /// Takes the id from the directories, or else queries the voters once.
     pub(super) async fn begin(
-        prepared: Prepared,
+        mut prepared: Prepared,
         mut listeners: Option<ControllerListeners>,
     ) -> Result<Self, StartError> {
+        let mut gate = None;
+        if let Some(quorum) = prepared.config.quorum.as_ref().filter(|quorum| may_join(&prepared, quorum)) {
+            let Prepared { config, clock, .. } = &prepared;
+            gate = listeners.as_mut().map(|it| it.serve(Arc::new(PendingClusterId(NO_ID)), config, clock));
+            prepared.validated.is_alone = !is_joining(&prepared, quorum).await;
+        }
         let Prepared { config, clock, validated, .. } = &prepared;
-        let (Some(quorum), None) = (&config.quorum, &validated.cluster_id) else {
+        let (Some(quorum), None) =
+            (config.quorum.as_ref().filter(|_| !validated.is_alone), &validated.cluster_id)
+        else {
             let id = validated.cluster_id.clone().or_else(|| config.cluster_id.clone());
             let state = State::Known(id.unwrap_or_else(|| random::id().to_string()));
-            return Ok(Self { prepared, listeners, gate: None, state });
+            return Ok(Self { prepared, listeners, gate, state });
         };
         let service = Arc::new(PendingClusterId(if config.cluster_id.is_some() { NOT_READY } else { NO_ID }));
-        let gate = listeners.as_mut().map(|listeners| listeners.serve(service, config, clock));
+        let gate =
+            gate.or_else(|| listeners.as_mut().map(|listeners| listeners.serve(service, config, clock)));
         let state = query_all(&prepared, quorum).await?;
         Ok(Self { prepared, listeners, gate, state })
     }
@@ -133,6 +143,24 @@ impl ClusterIdDiscovery {
             self.state = query_all(&self.prepared, quorum).await?;
         }
     }
+}
+
+/// Whether the node seems to be alone only because its one bootstrap server has the port of its own controller listener.
+/// That may as well be another machine, and a directory without metadata does not tell.
+fn may_join(prepared: &Prepared, quorum: &QuorumConfig) -> bool {
+    let Validated { is_alone, found, .. } = &prepared.validated;
+    let is_undecided = found.end_offset().0 == 0 && !found.has_dynamic_voters();
+    *is_alone && is_undecided && quorum.voters.is_empty() && !quorum.bootstrap.is_empty()
+}
+
+/// Whether the bootstrap server is a controller of an existing cluster. A directory that was formatted without voters is
+/// meant to join one, so it waits for a server that does not respond.
+async fn is_joining(prepared: &Prepared, quorum: &QuorumConfig) -> bool {
+    collect(prepared, quorum, None).await.iter().any(|(_, response)| match response {
+        ClusterIdResponse::Id { .. } => true,
+        ClusterIdResponse::NoId => false,
+        ClusterIdResponse::Unavailable(_) => prepared.validated.found.has_bootstrap_records(),
+    })
 }
 
 /// Queries every controller once.

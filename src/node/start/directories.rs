@@ -27,6 +27,8 @@ pub(super) struct Validated {
     /// `None` if all directories are new.
     pub(super) cluster_id: Option<String>,
     pub(super) found: FoundMetadata,
+    /// Neither the configuration nor the metadata has another broker or voter.
+    pub(super) is_alone: bool,
     /// The node has records but no metadata log.
     pub(super) has_lost_metadata: bool,
     /// Empty directories that are probably the mount point of an unmounted disk: mounting it would hide what is written
@@ -126,19 +128,20 @@ pub(super) fn examine(
         metadata_dir_id: home.id().unwrap_or_default(),
         cluster_id: cluster_id.clone().or_else(|| config.cluster_id.clone()).unwrap_or_default(),
         node_id,
-        has_several_voters: config.quorum.is_some(),
+        has_several_voters: !config.may_run_alone(),
     };
-    let found = Controller::examine(&claimant).map_err(|error| blame_properties(error, home))?;
+    let (found, is_alone) =
+        read_metadata(&claimant, config).map_err(|error| blame_properties(error, home))?;
     let failed = paths.len() - scans.len();
-    let Findings { absent, lost_topic_ids } = match config.quorum {
-        None => StandaloneChecks {
+    let Findings { absent, lost_topic_ids } = match is_alone {
+        true => StandaloneChecks {
             claimant: &claimant,
             found: &found,
             scans: &scans,
             has_failed_directory: failed > 0,
         }
         .check()?,
-        Some(_) => Findings::default(),
+        false => Findings::default(),
     };
     if !absent.is_empty() && !may_lack_disks {
         return Err(Incomplete::AbsentDirectories(absent).into());
@@ -150,7 +153,28 @@ pub(super) fn examine(
         return Err(Incomplete::NoLogDirectory { empty: unused, absent }.into());
     }
     let has_lost_metadata = found.end_offset().0 == 0 && scans.iter().any(|scan| scan.has_records(&**disk));
-    Ok(Validated { node_id, cluster_id, found, has_lost_metadata, unused, lost_topic_ids })
+    Ok(Validated { node_id, cluster_id, found, is_alone, has_lost_metadata, unused, lost_topic_ids })
+}
+
+/// Returns the metadata, and whether the node is alone. If its configuration names no other node, the metadata decides.
+fn read_metadata(
+    claimant: &Claimant,
+    config: &BrokerConfig,
+) -> Result<(FoundMetadata, bool), ControllerError> {
+    let as_member = || Controller::examine(&Claimant { has_several_voters: true, ..claimant.clone() });
+    let accepts_nodes = config.quorum.is_some();
+    match Controller::examine(claimant) {
+        Ok(found) => Ok((found, !claimant.has_several_voters)),
+        Err(ControllerError::OtherBrokers { .. }) if accepts_nodes => Ok((as_member()?, false)),
+        Err(error @ ControllerError::OtherVoters { .. })
+            if accepts_nodes && !claimant.metadata_dir_id.is_zero() =>
+        {
+            // Static voters come from the configuration, by which this node would elect itself beside their leader.
+            let found = as_member()?;
+            if found.has_dynamic_voters() { Ok((found, false)) } else { Err(error) }
+        }
+        Err(error) => Err(error),
+    }
 }
 
 /// A directory without an id does not match the voter in its metadata log, but the real fault is in `meta.properties`.

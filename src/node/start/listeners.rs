@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_config::{AdvertisedListener, BrokerConfig, ListenAddress};
+use klamm_config::{AdvertisedListener, BrokerConfig, ListenAddress, SecurityProtocol};
 use klamm_metadata::BrokerEndpoint;
 use klamm_net::Service;
 use klamm_net::listener::{Listener, SocketServer};
@@ -10,7 +10,7 @@ use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
 use klamm_server::{Certificates, ControllerRuntime, connection_limits};
 use klamm_types::Clock;
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::error::StartError;
 
@@ -35,6 +35,42 @@ fn bind(
     Ok(Listener::bind(name, address, backlog)?.with_tls(certificates.of_listener(name)))
 }
 
+/// The configuration that the node runs with, its certificates and its controller listeners.
+type ControllerSide = (BrokerConfig, Arc<Certificates>, Option<ControllerListeners>);
+
+/// Binds the controller listeners if the node `listens`. One that is configured as the only voter needs them only for
+/// other nodes to join, so it can start without.
+pub(super) fn bind_controllers(
+    config: BrokerConfig,
+    listens: bool,
+    clock: &Arc<dyn Clock>,
+) -> Result<ControllerSide, StartError> {
+    let bind = |config: BrokerConfig| -> Result<ControllerSide, StartError> {
+        let certificates = Arc::new(Certificates::load(&config)?);
+        let controllers = if listens { ControllerListeners::bind(&config, &certificates)? } else { None };
+        Ok((config, certificates, controllers))
+    };
+    if listens && config.quorum.is_none() && config.controller_listeners().next().is_some() {
+        let accepting = config.accepting_nodes().map_err(|error| error.to_string()).and_then(|config| {
+            let side = bind(config).map_err(|error| error.to_string())?;
+            side.1.calls(&side.0, clock).map_err(|error| error.to_string())?;
+            Ok(side)
+        });
+        match accepting {
+            Ok(side) => {
+                for address in side.2.iter().flat_map(ControllerListeners::addresses) {
+                    info!(%address, "other nodes can join this node at its controller listener");
+                }
+                return Ok(side);
+            }
+            Err(why) => {
+                warn!("the controller listener stays closed, so no other node can join this one: {why}")
+            }
+        }
+    }
+    bind(config)
+}
+
 /// The controller listeners, and the runtime that serves them.
 pub(super) struct ControllerListeners {
     /// Their names, and their addresses with the real ports.
@@ -45,18 +81,9 @@ pub(super) struct ControllerListeners {
 }
 
 impl ControllerListeners {
-    /// `None` on a standalone or broker-only node.
-    pub(super) fn bind(
-        config: &BrokerConfig,
-        certificates: &Certificates,
-    ) -> Result<Option<Self>, StartError> {
-        let Some(quorum) = &config.quorum else {
-            for controller in config.controller_listeners() {
-                info!(address = %controller.address, "a standalone node opens no controller listener");
-            }
-            return Ok(None);
-        };
-        if !quorum.is_controller {
+    /// `None` on a node that accepts no others, or is only a broker.
+    fn bind(config: &BrokerConfig, certificates: &Certificates) -> Result<Option<Self>, StartError> {
+        if !config.quorum.as_ref().is_some_and(|quorum| quorum.is_controller) {
             return Ok(None);
         }
         let mut listeners = Self {
@@ -108,22 +135,42 @@ impl ControllerListeners {
     }
 }
 
-/// The advertised controller endpoint. A standalone node does not listen there, but records it for a broker that takes
-/// the directory over.
-pub(super) fn controller_endpoint(config: &BrokerConfig) -> Option<BrokerEndpoint> {
-    let advertised = config.advertised_listeners.iter().find(|advertised| advertised.controller)?;
-    Some(endpoint(advertised, None))
+/// The advertised controller endpoints, first that of the listener on which nodes connect to controllers. A standalone
+/// node that does not listen there records it for a broker that takes the directory over.
+pub(super) fn controller_endpoints(config: &BrokerConfig) -> Vec<BrokerEndpoint> {
+    let voters = config.quorum.iter().flat_map(|quorum| &quorum.voters);
+    let listed = voters.filter(|(id, _)| Some(*id) == config.node_id).map(|(_, address)| address).next();
+    let own = config.advertised_listeners.iter().filter(|advertised| advertised.controller);
+    let own = own.map(|advertised| match (&advertised.address, listed) {
+        // The other nodes already reach it under this name, which this machine's host name does not guarantee.
+        (ListenAddress::Tcp { host, port }, Some(listed)) if host.is_empty() && *port == listed.port => {
+            BrokerEndpoint { host: listed.host.clone(), ..endpoint(advertised, None) }
+        }
+        _ => endpoint(advertised, None),
+    });
+    let mut endpoints: Vec<BrokerEndpoint> = own.collect();
+    endpoints.sort_by_key(|endpoint| Some(&endpoint.name) != config.controller_listener.as_ref());
+    endpoints
 }
 
-/// The advertised client endpoints, with the bound port in place of port 0.
+/// The advertised client endpoints, with the bound port in place of port 0. In a cluster the inter-broker listener comes
+/// first, as in Apache Kafka: it is the one that other nodes are sure to reach.
 pub(super) fn endpoints(config: &BrokerConfig, listeners: &[Listener]) -> Vec<BrokerEndpoint> {
     let clients = config.advertised_listeners.iter().filter(|advertised| !advertised.controller);
-    clients
+    let mut endpoints: Vec<BrokerEndpoint> = clients
         .map(|advertised| {
             let bound = listeners.iter().find(|listener| listener.name() == advertised.name);
             endpoint(advertised, bound.map(Listener::address))
         })
-        .collect()
+        .collect();
+    let is_inter_broker = |endpoint: &BrokerEndpoint| match &config.replication.inter_broker_listener {
+        Some(name) => endpoint.name == *name,
+        None => endpoint.security_protocol == SecurityProtocol::Plaintext.id() && endpoint.port != 0,
+    };
+    if let Some(place) = endpoints.iter().position(is_inter_broker).filter(|_| config.quorum.is_some()) {
+        endpoints[..=place].rotate_right(1);
+    }
+    endpoints
 }
 
 fn endpoint(advertised: &AdvertisedListener, bound: Option<&ListenAddress>) -> BrokerEndpoint {

@@ -11,8 +11,7 @@ use klamm_storage::LogDirectories;
 use klamm_types::{Clock, random};
 use tracing::warn;
 
-use super::directories::Validated;
-use super::listeners::controller_endpoint;
+use super::listeners::controller_endpoints;
 use super::quorum::member_options;
 use super::{Prepared, backup};
 use crate::error::StartError;
@@ -30,6 +29,8 @@ pub(super) struct Opened {
     endpoints: Vec<BrokerEndpoint>,
     /// Its topics were created under the configuration of a broker other than klamm.
     is_adopted: bool,
+    /// It has started standalone, so its controller has registered its broker.
+    pub(super) is_alone: bool,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) certificates: Arc<Certificates>,
     pub(super) calls: OutgoingOptions,
@@ -40,7 +41,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     let Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated } = prepared;
     directories.claim(&cluster_id, validated.node_id, random::id)?;
     validated.restore_topic_ids(&directories)?;
-    let Validated { node_id, found, has_lost_metadata, .. } = validated;
+    let (node_id, found, is_alone) = (validated.node_id, &validated.found, validated.is_alone);
     let is_adopted = found.is_adopted(node_id);
     let config = match backup::open(&directories, found.image(), clock.now_ms())? {
         Some(opened) => opened.configure(config, found.image(), !endpoints.is_empty()),
@@ -57,15 +58,15 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         log_dir_ids: directories.log_dir_ids(),
         cluster_id: cluster_id.clone(),
         node_id,
-        has_several_voters: config.quorum.is_some(),
+        has_several_voters: !is_alone,
         clock: Arc::clone(&clock),
         config: Arc::clone(&config),
         endpoints: endpoints.clone(),
-        controller_endpoint: controller_endpoint(&config),
+        controller_endpoint: controller_endpoints(&config).into_iter().next(),
         clean_broker_epoch: directories.clean_broker_epoch(),
     };
-    let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), has_lost_metadata);
-    let controller = Controller::start_on(&found, options, config.quorum.as_ref().map(member))?;
+    let member = |quorum| member_options(quorum, &config, calls.controllers.clone(), &validated);
+    let controller = Controller::start_on(found, options, config.quorum.as_ref().map(member))?;
     let authenticator = Authenticator::new(rules, controller.clone(), Arc::clone(&clock));
     Ok(Opened {
         node_id,
@@ -76,6 +77,7 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         authenticator,
         endpoints,
         is_adopted,
+        is_alone,
         clock,
         certificates,
         calls,
@@ -96,12 +98,16 @@ fn warn_of_unusable_tokens(image: &Image, config: &BrokerConfig) {
 /// The registration of this incarnation.
 pub(super) fn registration(opened: &Opened) -> Registration {
     let Opened { node_id, config, directories, .. } = opened;
+    let registered = opened.controller.image().broker(*node_id).map(|broker| broker.incarnation_id);
+    let is_controller = config.quorum.as_ref().is_some_and(|quorum| quorum.is_controller);
     Registration {
         node_id: *node_id,
         cluster_id: opened.cluster_id.clone(),
-        incarnation_id: mark_incarnation(random::id(), opened.is_adopted),
+        incarnation_id: registered
+            .filter(|_| opened.is_alone)
+            .unwrap_or_else(|| mark_incarnation(random::id(), opened.is_adopted)),
         endpoints: opened.endpoints.clone(),
-        controller_endpoint: controller_endpoint(config),
+        controller_endpoints: if is_controller { controller_endpoints(config) } else { Vec::new() },
         rack: config.rack.clone(),
         log_dir_ids: directories.log_dir_ids(),
         previous_broker_epoch: directories.clean_broker_epoch().unwrap_or(-1),

@@ -86,15 +86,8 @@ impl RunningNode {
             (config, None)
         };
         let rules = SaslConfig::read(&config)?;
-        let certificates = Arc::new(Certificates::load(&config)?);
-        let (listeners, controllers) = if listens {
-            (
-                listeners::bind_clients(&config, &certificates)?,
-                ControllerListeners::bind(&config, &certificates)?,
-            )
-        } else {
-            Default::default()
-        };
+        let (config, certificates, controllers) = listeners::bind_controllers(config, listens, &clock)?;
+        let listeners = if listens { listeners::bind_clients(&config, &certificates)? } else { Vec::new() };
         let calls = certificates.calls(&config, &clock)?;
         rules.fetch_keys(&*clock).await;
         let connection_limits = connection_limits::of(&config)?;
@@ -106,7 +99,7 @@ impl RunningNode {
             Ok(Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated })
         })
         .await?;
-        let ready = Ready {
+        let mut ready = Ready {
             node: prepared.validated.node_id,
             listeners: listeners.iter().map(|listener| listener.address().clone()).collect(),
             controllers: controllers.as_ref().map(ControllerListeners::addresses).unwrap_or_default(),
@@ -114,6 +107,9 @@ impl RunningNode {
         };
         let is_broker = prepared.config.quorum.as_ref().is_none_or(|quorum| quorum.is_broker);
         let discovery = ClusterIdDiscovery::begin(prepared, controllers).await?;
+        if discovery.prepared().validated.is_alone {
+            ready.controllers.clear();
+        }
         if !is_broker && listens {
             let controller = start_controller(discovery, metrics_listener).await?;
             return Ok(Self {

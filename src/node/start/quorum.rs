@@ -1,10 +1,14 @@
 //! The id of a new cluster, and the quorum options that follow from a node's configuration.
 
-use klamm_config::{BrokerConfig, ControllerAddress, ListenAddress, QuorumConfig};
+use klamm_config::{BrokerConfig, ControllerAddress, QuorumConfig};
 use klamm_controller::MemberOptions;
 use klamm_controller::quorum::{Endpoint, QuorumSettings};
+use klamm_metadata::BrokerEndpoint;
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_types::Uuid;
+
+use super::directories::Validated;
+use super::listeners::controller_endpoints;
 
 /// An id that depends on the set of voters alone, not on the order in which they are listed.
 pub(super) fn cluster_id_of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid {
@@ -42,24 +46,22 @@ pub(super) fn member_options(
     quorum: &QuorumConfig,
     config: &BrokerConfig,
     calls: ConnectionOptions,
-    has_records: bool,
+    validated: &Validated,
 ) -> MemberOptions {
     let endpoint = |address: &ControllerAddress| Endpoint {
         name: String::new(),
         host: address.host.clone(),
         port: address.port,
     };
-    let own = config.advertised_listeners.iter().filter(|advertised| advertised.controller);
-    let own = own.filter_map(|advertised| match &advertised.address {
-        ListenAddress::Tcp { host, port } => {
-            Some(Endpoint { name: advertised.name.clone(), host: host.clone(), port: *port })
-        }
-        ListenAddress::Unix(_) => None,
-    });
+    // Port 0 marks a Unix socket.
+    let own = controller_endpoints(config).into_iter().filter(|endpoint| endpoint.port != 0);
+    let own = own.map(|BrokerEndpoint { name, host, port, .. }| Endpoint { name, host, port });
     let name = config.controller_listener.clone().unwrap_or_default();
     MemberOptions {
         calls,
-        has_records,
+        has_records: validated.has_lost_metadata,
+        is_alone: validated.is_alone,
+        listener: name.clone(),
         voters: quorum
             .voters
             .iter()

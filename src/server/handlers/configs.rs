@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use klamm_config::{BrokerConfig, DescribedConfig, Synonym, describe_client_metrics};
+use klamm_config::{BrokerConfig, CORDONED_LOG_DIRS, DescribedConfig, Synonym, describe_client_metrics};
+use klamm_controller::Rejection;
 use klamm_metadata::{Authorization, ConfigResource as Resource, ConfigResourceType, Image};
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
@@ -12,9 +13,7 @@ use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest,
 use klamm_protocol::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use klamm_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, IncrementalAlterConfigsRequest,
-};
+use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::incremental_alter_configs_response;
 use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
 use klamm_protocol::messages::list_config_resources_response::{ConfigResource, ListConfigResourcesResponse};
@@ -27,9 +26,6 @@ use crate::broker::Broker;
 use crate::core::Core;
 use crate::core::error_map::Failure;
 use crate::request::call::{Call, text};
-
-/// The SET operation of IncrementalAlterConfigs.
-const SET: i8 = 0;
 
 /// The node whose configuration is described.
 pub(crate) struct Described<'a> {
@@ -147,7 +143,10 @@ fn entry(config: DescribedConfig, request: &DescribeConfigsRequest) -> DescribeC
 pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: AlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
-        let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)?;
+        let keys = resource.configs.iter().map(|config| config.name.as_str());
+        let trial = || broker.core.controller.try_alter_configs(resource);
+        let failure =
+            check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
         Some(alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message.and_then(text),
@@ -164,8 +163,10 @@ pub fn alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeEr
 pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Reply, DecodeError> {
     let mut request: IncrementalAlterConfigsRequest = call.decode()?;
     let refused = take_out(&mut request.resources, |resource| {
-        let failure = refuse_here(&broker.core, &call, resource.resource_type, &resource.resource_name)
-            .or_else(|| unusable_certificates(broker, resource))?;
+        let keys = resource.configs.iter().map(|config| config.name.as_str());
+        let trial = || broker.core.controller.try_incremental_alter_configs(resource);
+        let failure =
+            check(broker, &call, (resource.resource_type, &resource.resource_name), keys, trial).err()?;
         Some(incremental_alter_configs_response::AlterConfigsResourceResponse {
             error_code: failure.code.code(),
             error_message: failure.message.and_then(text),
@@ -178,42 +179,36 @@ pub fn incremental_alter_configs(broker: &Arc<Broker>, call: Call) -> Result<Rep
     Ok(decided::answer(broker, call, rest, |response| put_back(&mut response.responses, refused)))
 }
 
-/// A broker's configuration must be altered through that broker, because only it knows its static configuration.
-fn refuse_here(core: &Core, call: &Call, resource_type: i8, name: &str) -> Option<Failure> {
+/// Validates a change of broker configs before it goes to the controller. Only the broker knows its static
+/// configuration, its directories and its certificate files, and Apache Kafka's controller checks no values at all.
+/// `trial` returns the configuration after the change of `keys`.
+fn check<'a>(
+    broker: &Broker,
+    call: &Call,
+    (resource_type, name): (i8, &str),
+    mut keys: impl Iterator<Item = &'a str> + Clone,
+    trial: impl FnOnce() -> Result<BrokerConfig, Rejection>,
+) -> Result<(), Failure> {
     if ConfigResourceType::from_id(resource_type) != Some(ConfigResourceType::Broker) {
-        return None;
+        return Ok(());
     }
-    if let Err(denied) = call.authorization.cluster(Operation::AlterConfigs) {
-        return Some(denied.into());
+    call.authorization.cluster(Operation::AlterConfigs)?;
+    let invalid = |message: String| Failure::new(ErrorCode::InvalidRequest, message);
+    let id = broker.core.id;
+    if !name.is_empty() && name.parse() != Ok(id.0) {
+        return Err(invalid(format!(
+            "The configuration change for broker {name:?} was sent to broker {id}."
+        )));
     }
-    if name.is_empty() || name.parse() == Ok(core.id.0) {
-        return None;
+    let next = trial().map_err(|rejection| Failure::new(rejection.code, rejection.message))?;
+    if keys.clone().any(|key| key == CORDONED_LOG_DIRS) {
+        next.check_cordoned_log_dirs().map_err(|error| invalid(error.to_string()))?;
     }
-    let message = format!("The configuration change for broker {name:?} was sent to broker {}.", core.id);
-    Some(Failure::new(ErrorCode::InvalidRequest, message))
-}
-
-/// Validates new certificates on the broker that has their files, before the change goes to the controller.
-fn unusable_certificates(broker: &Broker, resource: &AlterConfigsResource) -> Option<Failure> {
-    let core = &broker.core;
-    let is_own = ConfigResourceType::from_id(resource.resource_type) == Some(ConfigResourceType::Broker)
-        && resource.resource_name.parse() == Ok(core.id.0);
-    let is_concerned = |name: &str| name.starts_with("listener.name.") && name.contains(".ssl.");
-    if !is_own || !resource.configs.iter().any(|config| is_concerned(&config.name)) {
-        return None;
+    let changes_tls = keys.any(|key| key.starts_with("listener.name.") && key.contains(".ssl."));
+    match changes_tls.then(|| broker.certificates.refuse(&next)).flatten() {
+        Some(why) => Err(invalid(why)),
+        None => Ok(()),
     }
-    let image = core.image();
-    let mut own = (*image.configs(&Resource::broker(core.id.0))).clone();
-    for config in &resource.configs {
-        match &config.value {
-            Some(value) if config.config_operation == SET => {
-                own.insert(config.name.to_string(), value.to_string())
-            }
-            _ => own.remove(config.name.as_str()),
-        };
-    }
-    let next = core.config().with_dynamic(&image.configs(&Resource::cluster_default()), &own);
-    Some(Failure::new(ErrorCode::InvalidRequest, broker.certificates.refuse(&next)?))
 }
 
 /// Removes the resources that are rejected locally. Returns their results with their original positions.

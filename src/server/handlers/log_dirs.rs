@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_metadata::METADATA_VERSION;
 use klamm_metadata::authorization::{Authorization, AuthorizedTopic};
+use klamm_metadata::record::LEVEL_CORDONED_DIRECTORIES;
 use klamm_net::Reply;
 use klamm_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirsRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_response::{
@@ -42,7 +44,10 @@ pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError>
     // Read each partition's location once, or a replica that moves meanwhile could be missing from both directories.
     let logs: Vec<(TopicPartition, ReplicaLogDirs)> =
         asked.map(|partition| (partition.id().clone(), partition.log_dirs())).collect();
-    let working = core.directories.log_dirs().map(|directory| describe_one(directory, &logs));
+    let has_cordons = core.image().feature(METADATA_VERSION) >= LEVEL_CORDONED_DIRECTORIES;
+    let working = core.directories.log_dirs().map(|directory| {
+        describe_one(directory, has_cordons && core.directories.is_cordoned(directory), &logs)
+    });
     let failed = core.directories.failed().iter().map(|(path, _)| offline(path));
     let results = working.chain(failed).collect();
     Ok(call.reply(&DescribeLogDirsResponse { results, ..DescribeLogDirsResponse::default() }))
@@ -50,6 +55,7 @@ pub fn describe_log_dirs(core: &Core, call: &Call) -> Result<Reply, DecodeError>
 
 fn describe_one(
     directory: &LogDirectory,
+    is_cordoned: bool,
     logs: &[(TopicPartition, ReplicaLogDirs)],
 ) -> DescribeLogDirsResult {
     let Ok(space) = directory.space() else { return offline(directory.path()) };
@@ -59,6 +65,7 @@ fn describe_one(
     });
     DescribeLogDirsResult {
         log_dir: name_of(directory.path()),
+        is_cordoned,
         topics: topics.collect(),
         total_bytes: i64::try_from(space.total_bytes).unwrap_or(i64::MAX),
         usable_bytes: i64::try_from(space.usable_bytes).unwrap_or(i64::MAX),
@@ -164,6 +171,9 @@ fn begin_move(
             }
         });
     };
+    if core.directories.is_cordoned(directory) {
+        return Err(failure(ErrorCode::InvalidReplicaAssignment, format!("{path} is cordoned")));
+    }
     let partition = core.partition(topic, index).map_err(|code| match code {
         ErrorCode::NotLeaderOrFollower => {
             failure(ErrorCode::ReplicaNotAvailable, "this broker has no replica of the partition".to_owned())

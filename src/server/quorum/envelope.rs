@@ -1,4 +1,7 @@
 //! Envelope (58): a request that a broker forwards, handled as if the client had sent it here.
+//!
+//! A node that is not the active controller returns NOT_CONTROLLER on the envelope itself. Apache Kafka's brokers do not
+//! read the response inside, and look for another controller only after that error.
 
 use std::sync::Arc;
 
@@ -32,18 +35,27 @@ pub(super) fn handle(
     let (ip, address) = (Some(host), format!("{host} by {}", session.peer.address).into());
     let client = Arc::new(Peer { principal, ip, address, ..(*session.peer).clone() });
     let inner = Call::parse(request.request_data, &client);
+    let controller = service.controller.for_envelope();
     let served = match inner {
         Ok(inner) if inner.key != ApiKey::Envelope && inner.key.api().forwarded => {
-            APIS.serve(service, session, inner)
+            if !controller.leader().borrow().is_active {
+                return Ok(call.reply(&refused(ErrorCode::NotController)));
+            }
+            let service = ControllerService { controller: controller.clone(), ..(**service).clone() };
+            APIS.serve(&Arc::new(service), session, inner)
         }
         Ok(inner) => Err(Refusal::UnknownApi(inner.key as i16)),
         Err(refusal) => Err(refusal),
     };
     Ok(match served {
         Ok(Reply::Now(answer)) => call.reply(&wrapped(answer)),
-        Ok(Reply::Later(answer)) => {
-            Reply::Later(Box::pin(async move { call.answer(&wrapped(answer.await)) }))
-        }
+        Ok(Reply::Later(answer)) => Reply::Later(Box::pin(async move {
+            let answer = answer.await;
+            match controller.has_rejected_as_inactive() {
+                true => call.answer(&refused(ErrorCode::NotController)),
+                false => call.answer(&wrapped(answer)),
+            }
+        })),
         Err(refusal) => {
             warn!(peer = &*call.peer.address, %refusal, "rejected a forwarded request (Envelope)");
             call.reply(&refused(ErrorCode::InvalidRequest))

@@ -64,6 +64,7 @@ use crate::handlers::{acls, api_versions, sasl, users};
 use crate::request::session::Session;
 
 /// The state behind the controller listener.
+#[derive(Clone)]
 pub struct ControllerService {
     controller: Controller,
     cluster_id: String,

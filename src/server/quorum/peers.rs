@@ -43,7 +43,11 @@ fn answer<M: Message + 'static>(
         Ok(request) => {
             let controller = service.controller.clone();
             Reply::Later(Box::pin(async move {
-                match controller.quorum_request(request).await.and_then(response) {
+                match controller
+                    .quorum_request(request, Arc::clone(&call.peer.listener))
+                    .await
+                    .and_then(response)
+                {
                     Some(response) => call.answer(&response),
                     None => Answer::Close { reason: "this node is not part of the quorum".to_owned() },
                 }

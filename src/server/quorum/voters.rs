@@ -151,7 +151,10 @@ fn change<R: Request + Send + Sync + 'static>(
             Ok(change) => match controller.change_voters(change).await {
                 Some(Response::VoterChange { error, message }) => (error, message.map(Str::from)),
                 // A standalone node: not retriable.
-                _ => (ErrorCode::InvalidRequest, text("A standalone node cannot change its voters.")),
+                _ => (
+                    ErrorCode::InvalidRequest,
+                    text("A standalone node without a controller listener cannot change its voters."),
+                ),
             },
             Err(refused) => refused,
         };

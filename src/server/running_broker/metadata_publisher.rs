@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, consequence_for_topics};
+use klamm_metadata::Image;
 use klamm_net::quotas::ConnectionQuotas;
 use klamm_replication::Fetchers;
 use klamm_security::quotas::AddressRates;
@@ -18,12 +19,19 @@ use crate::tasks::fetcher_sources::BrokerFetcherContext;
 pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let mut changes = broker.core.controller.changes();
     let fetchers = Fetchers::new(Arc::new(BrokerFetcherContext(Arc::clone(&broker.core))));
+    let mut previous: Option<Arc<Image>> = None;
     loop {
         let image = Arc::clone(&changes.borrow_and_update());
+        // An idle cluster has a new image for every no-op record.
+        let same_configs =
+            previous.replace(Arc::clone(&image)).is_some_and(|it| it.shares_configs_with(&image));
         let (worker, quotas) = (Arc::clone(&broker), quotas.clone());
         let applied = spawn_blocking(move || {
             let before = worker.core.config();
-            let config = Arc::new(image.broker_config(&before, worker.core.id.0));
+            let config = match same_configs {
+                true => Arc::clone(&before),
+                false => Arc::new(image.broker_config(&before, worker.core.id.0)),
+            };
             let config = if *before == *config {
                 // Keep the same `Arc`, so that nothing is reconfigured.
                 before
@@ -31,9 +39,11 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
                 warn_of_ignored_settings(&before, &config);
                 limit_connections(&quotas, &config);
                 worker.certificates.follow(&config);
+                worker.core.directories.cordon(config.cordoned_log_dirs());
                 config
             };
             worker.core.config.store(Arc::clone(&config));
+            worker.core.controller.note_cordoned_directories(worker.core.directories.cordoned_ids());
             if worker.quotas.follow(image.client_quotas()) {
                 quotas.set_address_rates(AddressRates::of(image.client_quotas()));
             }

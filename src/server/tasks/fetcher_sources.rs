@@ -27,8 +27,7 @@ impl FetcherContext for BrokerFetcherContext {
     }
 
     fn identity(&self) -> (BrokerId, i64) {
-        let epoch = self.0.image().broker(self.0.id.0).map_or(-1, |broker| broker.epoch);
-        (self.0.id, epoch)
+        (self.0.id, self.0.controller.broker_epoch())
     }
 
     fn clock(&self) -> &Arc<dyn Clock> {

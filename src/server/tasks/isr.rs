@@ -117,7 +117,7 @@ fn request_of(
     core: &Core,
     proposals: &HashMap<(Uuid, i32), (&Arc<Partition>, IsrProposal)>,
 ) -> AlterPartitionRequest {
-    let broker_epoch = core.image().broker(core.id.0).map_or(-1, |broker| broker.epoch);
+    let broker_epoch = core.controller.broker_epoch();
     let mut topics: HashMap<Uuid, Vec<PartitionData>> = HashMap::new();
     for ((topic_id, partition_index), (_, proposal)) in proposals {
         let member = |(broker_id, broker_epoch): &(i32, i64)| BrokerState {

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_types::{TopicPartition, Uuid};
+use parking_lot::Mutex;
 
 use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
@@ -27,6 +28,8 @@ pub struct LogDirectories {
     failed: Vec<(PathBuf, StorageError)>,
     /// `metadata.log.dir`, if it is not in `log.dirs`.
     metadata_only: Option<PathBuf>,
+    /// `cordoned.log.dirs`
+    cordoned: Mutex<Vec<PathBuf>>,
     /// The raw disk, without a [`crate::GuardedDisk`].
     disk: Arc<dyn Disk>,
 }
@@ -55,7 +58,13 @@ impl LogDirectories {
             (true, Some((_, error))) => Err(error.into()),
             (_, last) => {
                 failed.extend(last);
-                Ok(Self { directories, failed, metadata_only: None, disk: Arc::clone(disk) })
+                Ok(Self {
+                    directories,
+                    failed,
+                    metadata_only: None,
+                    cordoned: Mutex::default(),
+                    disk: Arc::clone(disk),
+                })
             }
         }
     }
@@ -63,6 +72,22 @@ impl LogDirectories {
     /// Keeps partitions out of `path`, because Apache Kafka looks for them only in `log.dirs`.
     pub fn reserve_for_metadata(&mut self, path: &Path) {
         self.metadata_only = Some(path.to_owned());
+    }
+
+    /// Keeps new logs out of the directories at `paths`, and admits them to all others.
+    pub fn cordon(&self, paths: Vec<PathBuf>) {
+        *self.cordoned.lock() = paths;
+    }
+
+    #[must_use]
+    pub fn is_cordoned(&self, directory: &LogDirectory) -> bool {
+        self.cordoned.lock().iter().any(|path| path == directory.path())
+    }
+
+    /// The ids of the cordoned directories.
+    #[must_use]
+    pub fn cordoned_ids(&self) -> Vec<Uuid> {
+        self.log_dirs().filter(|it| self.is_cordoned(it)).filter_map(|directory| directory.id()).collect()
     }
 
     /// Unlocks and drops the directories at `paths`.
@@ -267,7 +292,9 @@ impl LogDirectories {
             let bytes = log.size_bytes()?;
             let lacks_space =
                 |directory: &LogDirectory| !directory.space().is_ok_and(|space| space.usable_bytes > bytes);
-            let target = self.working_log_dirs().min_by_key(|it| (lacks_space(it), it.partition_count()));
+            let target = self
+                .working_log_dirs()
+                .min_by_key(|it| (lacks_space(it), self.is_cordoned(it), it.partition_count()));
             let target = target.ok_or_else(|| self.no_log_dir())?;
             tracing::warn!(
                 partition = %log.partition(), bytes,
@@ -288,10 +315,12 @@ impl LogDirectories {
         }
     }
 
-    /// The online directory with the fewest partitions.
+    /// The online directory with the fewest partitions. A cordoned one is chosen only if there is no other: the
+    /// controller may have placed the replica before it learned of the cordon.
     #[must_use]
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
-        self.working_log_dirs().min_by_key(|directory| directory.partition_count())
+        self.working_log_dirs()
+            .min_by_key(|directory| (self.is_cordoned(directory), directory.partition_count()))
     }
 
     /// Creates a log in the directory that [`LogDirectories::for_new_log`] chooses.

@@ -225,6 +225,7 @@ impl World {
         state.term = None;
         let directory = state.directory.borrow();
         let options = QuorumOptions {
+            listener: "CONTROLLER".to_owned(),
             local: key(node, state.directory_id),
             endpoints: vec![endpoint(node)],
             bootstrap: Vec::new(),

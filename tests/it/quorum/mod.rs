@@ -205,6 +205,7 @@ fn a_vote_outlives_a_crash() {
     let voters: VoterSet = (1..=3).map(voter).collect();
     let open = || {
         let options = QuorumOptions {
+            listener: "CONTROLLER".to_owned(),
             local: key(1),
             endpoints: Vec::new(),
             bootstrap: Vec::new(),

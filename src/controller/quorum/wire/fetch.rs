@@ -56,14 +56,14 @@ pub fn asked(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetc
         return Err(ErrorCode::InvalidRequest);
     }
     let replica_id = if version >= 15 { request.replica_state.replica_id } else { request.replica_id };
-    let bytes_max = partition.partition_max_bytes.min(request.max_bytes);
     Ok(Fetch {
         replica: ReplicaKey::new(replica_id, partition.replica_directory_id),
         epoch: LeaderEpoch(partition.current_leader_epoch),
         offset: Offset(partition.fetch_offset),
         last_fetched_epoch: LeaderEpoch(partition.last_fetched_epoch),
         high_watermark: Offset(if version >= 18 { partition.high_watermark } else { i64::MAX }),
-        bytes_max: usize::try_from(bytes_max).unwrap_or(0),
+        // Apache Kafka's nodes leave the partition's own limit at 0.
+        bytes_max: usize::try_from(request.max_bytes).unwrap_or(0),
         wait_ms_max: i64::from(request.max_wait_ms.max(0)),
     })
 }

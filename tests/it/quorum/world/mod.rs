@@ -259,6 +259,7 @@ impl World {
         state.next_tick = i64::MAX;
         let directory = state.directory.borrow();
         let options = QuorumOptions {
+            listener: "CONTROLLER".to_owned(),
             local: key(node, state.directory_id),
             endpoints: vec![endpoint(node)],
             bootstrap: Vec::new(),
