@@ -93,6 +93,7 @@ impl BrokerConfig {
         config.cluster_id = layers.cluster_id;
         config.check_cordoned_log_dirs()?;
         let given: BTreeMap<String, String> = layers.file.into_iter().chain(layers.flags).collect();
+        warnings.extend(quorum::overridden_roles(&config, given.get("process.roles")));
         ineffective::report(&config, &given, has_users, &mut warnings);
         Ok((config, warnings))
     }
@@ -197,9 +198,11 @@ fn add_flags(
 ) -> Result<(), ConfigError> {
     if let Some(quorum) = quorum {
         let node_id = fixed.get("node.id").or_else(|| fixed.get("broker.id")).and_then(|id| id.parse().ok());
-        let given = |name: &str| fixed.get(name).map(String::as_str);
-        let settings = quorum::from_flag(quorum, node_id, given("listeners"), given("process.roles"))?;
-        fixed.extend(settings);
+        let is_dedicated = fixed.get("process.roles").is_some_and(|roles| roles.trim() == "controller")
+            && listen.is_empty()
+            && !fixed.contains_key("listeners");
+        let listeners = fixed.get("listeners").cloned().unwrap_or_else(|| default_text("listeners"));
+        fixed.extend(quorum::from_flag(quorum, node_id, &listeners, is_dedicated)?);
     }
     fixed.extend(from_flags((listen, protocol), advertise, fixed)?);
     // An empty value only served to override the file's.

@@ -1,7 +1,7 @@
 //! The controller quorum's settings: voters, bootstrap servers and timeouts.
 
-use super::broker::{BrokerConfig, default_text};
-use super::error::ConfigError;
+use super::broker::BrokerConfig;
+use super::error::{ConfigError, Warning};
 use super::layers::BrokerLayers;
 use super::listeners::{ListenAddress, Listener};
 
@@ -125,6 +125,17 @@ impl QuorumConfig {
     }
 }
 
+/// A warning if `--quorum` has given the node other roles than `process.roles` does.
+pub(super) fn overridden_roles(config: &BrokerConfig, given: Option<&String>) -> Option<Warning> {
+    let (given, effective) = (given?, config.text("process.roles")?);
+    let differs = |role: &&str| given.contains(*role) != effective.contains(*role);
+    ["broker", "controller"].iter().any(differs).then(|| Warning::NoEffect {
+        name: "process.roles".to_owned(),
+        value: given.clone(),
+        why: format!("--quorum and the listeners give this node the roles {effective}"),
+    })
+}
+
 fn parse_voter(text: &str) -> Result<(i32, ControllerAddress), ConfigError> {
     let invalid_setting = |why: &str| ConfigError::InvalidValue {
         name: "controller.quorum.voters".to_owned(),
@@ -157,13 +168,13 @@ fn parse_address(text: &str) -> Option<ControllerAddress> {
     (!host.is_empty()).then(|| ControllerAddress { host: host.to_owned(), port })
 }
 
-/// Translates `--quorum ID@HOST:PORT,…` into keys. The node's own entry becomes its controller listener. `roles` is
-/// `process.roles`, if it is set.
+/// Translates `--quorum ID@HOST:PORT,…` into keys. The node's own entry becomes its controller listener. A voter is a
+/// broker too, unless it `is_dedicated`.
 pub(super) fn from_flag(
     quorum: &str,
     node_id: Option<i32>,
-    listeners: Option<&str>,
-    roles: Option<&str>,
+    listeners: &str,
+    is_dedicated: bool,
 ) -> Result<Vec<(String, String)>, ConfigError> {
     let entries: Vec<&str> = quorum.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
     let voters: Vec<(i32, ControllerAddress)> = entries
@@ -178,28 +189,18 @@ pub(super) fn from_flag(
         ("controller.quorum.voters".to_owned(), entries.join(",")),
         ("controller.listener.names".to_owned(), "CONTROLLER".to_owned()),
     ];
-    let has_role =
-        |wanted: &str| roles.is_none_or(|roles| roles.split(',').any(|role| role.trim() == wanted));
-    let is_broker = has_role("broker");
-    let effective = match (own.is_some(), is_broker) {
-        (true, true) => "broker,controller",
-        (true, false) => "controller",
-        (false, true) => "broker",
-        (false, false) => {
-            return Err(ConfigError::Conflict(format!(
-                "process.roles=controller, but --quorum {quorum} does not include node {node_id}"
-            )));
-        }
+    let roles = match own {
+        Some(_) if is_dedicated => "controller",
+        Some(_) => "broker,controller",
+        None => "broker",
     };
-    settings.push(("process.roles".to_owned(), effective.to_owned()));
+    settings.push(("process.roles".to_owned(), roles.to_owned()));
     if let Some((_, address)) = own {
         let host =
             if address.host.contains(':') { format!("[{}]", address.host) } else { address.host.clone() };
-        let default = is_broker.then(|| default_text("listeners"));
-        let listeners = listeners.map(str::to_owned).or(default).into_iter();
-        let listeners: Vec<String> =
-            listeners.chain([format!("CONTROLLER://{host}:{}", address.port)]).collect();
-        settings.push(("listeners".to_owned(), listeners.join(",")));
+        let own = format!("CONTROLLER://{host}:{}", address.port);
+        settings
+            .push(("listeners".to_owned(), if is_dedicated { own } else { format!("{listeners},{own}") }));
     }
     Ok(settings)
 }
@@ -209,25 +210,35 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_flag_keeps_a_node_that_is_only_a_controller() {
-        let settings = from_flag("1@a:1,2@b:2", Some(2), None, Some("controller")).unwrap();
-        assert!(settings.contains(&("process.roles".to_owned(), "controller".to_owned())));
-        assert!(settings.contains(&("listeners".to_owned(), "CONTROLLER://b:2".to_owned())));
-        assert!(from_flag("1@a:1,2@b:2", Some(3), None, Some("controller")).is_err());
+    fn the_flag_keeps_a_dedicated_controller_and_warns_when_it_changes_the_roles() {
+        let load = |roles: &str, node: i32| {
+            let (config, warnings) = BrokerConfig::load(super::super::load::Layers {
+                flags: vec![("process.roles".to_owned(), roles.to_owned())],
+                quorum: Some("1@a:1,2@b:2".to_owned()),
+                node: Some(node),
+                ..Default::default()
+            })
+            .unwrap();
+            (config.text("process.roles").unwrap(), warnings.len())
+        };
+        assert_eq!(load("controller", 2), ("controller".to_owned(), 0));
+        assert_eq!(load("controller, broker", 2), ("broker,controller".to_owned(), 0));
+        assert_eq!(load("broker", 2), ("broker,controller".to_owned(), 1));
+        assert_eq!(load("controller", 3), ("broker".to_owned(), 1));
     }
 
     #[test]
     fn the_nodes_own_entry_is_its_controller_listener() {
-        let settings = from_flag("1@a:1, 2@[::1]:2", Some(2), Some("PLAINTEXT://h:9"), None).unwrap();
+        let settings = from_flag("1@a:1, 2@[::1]:2", Some(2), "PLAINTEXT://h:9", false).unwrap();
         let of = |name: &str| settings.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
         assert_eq!(of("controller.quorum.voters"), Some("1@a:1,2@[::1]:2"));
         assert_eq!(of("listeners"), Some("PLAINTEXT://h:9,CONTROLLER://[::1]:2"));
         assert_eq!(of("process.roles"), Some("broker,controller"));
-        let observer = from_flag("1@a:1", Some(7), Some("PLAINTEXT://h:9"), None).unwrap();
+        let observer = from_flag("1@a:1", Some(7), "PLAINTEXT://h:9", false).unwrap();
         assert!(observer.iter().any(|(key, value)| key == "process.roles" && value == "broker"));
         assert!(observer.iter().all(|(key, _)| key != "listeners"));
         for (quorum, node) in [("1@a", Some(1)), ("a:1", Some(1)), ("-1@a:1", Some(1)), ("1@a:1", None)] {
-            assert!(from_flag(quorum, node, Some("PLAINTEXT://h:9"), None).is_err(), "{quorum}");
+            assert!(from_flag(quorum, node, "PLAINTEXT://h:9", false).is_err(), "{quorum}");
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn outdated<'a>(
     let broker = image.broker(broker)?;
     let known: BTreeSet<&Uuid> = broker.cordoned_log_dirs.iter().flatten().collect();
     let is_supported = image.feature(METADATA_VERSION) >= LEVEL_CORDONED_DIRECTORIES;
-    (is_supported && known != cordoned.iter().collect()).then_some(broker)
+    (is_supported && known != BTreeSet::from_iter(cordoned)).then_some(&**broker)
 }
 
 /// Records a broker's cordoned directories if they have changed.

@@ -159,7 +159,7 @@ fn check(
         (Ordering::Greater, _) if is_quorums => context.quorum.unready_voter.map(|id| {
             format!(
                 "Voter {id} has not reported to the leader that it supports this level. Check that it is running, and \
-                upgrade it if it is older than Apache Kafka 4.1 or this version of klamm."
+                upgrade it if it runs Apache Kafka 3 or an earlier klamm."
             )
         }),
         (Ordering::Less, _) if name == METADATA_VERSION && !keeps_records(current, level) => {

@@ -284,3 +284,35 @@ impl Controller {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+    use klamm_test_support::mock_broker::listen_tcp;
+    use klamm_types::SystemClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn heartbeats_share_no_connection_with_forwarded_requests() {
+        let seen = Arc::new(parking_lot::Mutex::new(Vec::new()));
+        let noted = Arc::clone(&seen);
+        let address = listen_tcp(move |request| {
+            noted.lock().push(request.connection);
+            request.respond_api_versions()
+        });
+        let to = Endpoint { name: String::new(), host: "127.0.0.1".to_owned(), port: address.await.port() };
+        let channel = Channel::new(1, SystemClock::new(), ConnectionOptions::default());
+        let mut used = Vec::new();
+        for api in
+            [ApiKey::BrokerHeartbeat, ApiKey::Envelope, ApiKey::AlterPartition, ApiKey::BrokerHeartbeat]
+        {
+            channel.connection(&to, api).await.unwrap().call(&ApiVersionsRequest::default()).await.unwrap();
+            used.extend(seen.lock().last().copied());
+        }
+        assert!(
+            used[0] != used[1] && used[0] != used[2] && used[1] != used[2] && used[0] == used[3],
+            "{used:?}"
+        );
+    }
+}

@@ -228,10 +228,11 @@ impl Controller {
         *self.shared.is_member.borrow()
     }
 
-    /// Resolves once [`Controller::is_member`] holds. For a standalone node, that is when another node joins it.
-    pub async fn membership(&self) {
-        // The sender lives as long as this handle.
-        let _ = self.shared.is_member.subscribe().wait_for(|is_member| *is_member).await;
+    /// Resolves once [`Controller::is_member`] holds: for a standalone node, when another node joins it. The output is
+    /// `false` if the controller was dropped before that.
+    pub fn membership(&self) -> impl Future<Output = bool> + use<> {
+        let mut changes = self.shared.is_member.subscribe();
+        async move { changes.wait_for(|is_member| *is_member).await.is_ok() }
     }
 
     /// The committed metadata.

@@ -156,14 +156,15 @@ async fn acls_are_in_force_from_the_first_answer_and_stay_in_the_directory() {
 }
 
 #[tokio::test]
-async fn an_unfinished_transaction_of_the_controller_is_refused_before_a_byte_is_touched() {
+async fn an_unfinished_transaction_of_the_controller_is_aborted() {
     let copy = copy_of("clean");
     let log = copy.path().join(LOG);
     remove_guards(&log);
     let topic = TopicRecord { name: "half".into(), topic_id: Uuid([5; 16]), ..Default::default() };
     append_batch(&log, records(&[BeginTransactionRecord::default().into(), topic.into()]));
-    let said = refused(copy.path()).await;
-    assert!(said.contains("an open transaction") && said.contains("start Apache Kafka"), "{said}");
+    start(&[copy.path()]).await.unwrap().shutdown().await.unwrap();
+    let image = image_of(&values(&log));
+    assert!(!image.in_transaction() && image.topic("half").is_none() && !image.topics().is_empty());
 }
 
 #[tokio::test]

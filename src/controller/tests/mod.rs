@@ -4,6 +4,7 @@
 mod acls;
 mod broker_lifecycle;
 mod client_quotas;
+mod cordons;
 mod features;
 mod mutation_quotas;
 mod partitions;

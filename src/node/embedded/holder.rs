@@ -11,6 +11,7 @@ use klamm_config::BrokerConfig;
 use klamm_storage::disk::{LockError, OnClaim, Reservation};
 use klamm_storage::{DirectoryError, RealDisk};
 use klamm_types::{Clock, SystemClock, task};
+use parking_lot::Mutex;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -81,7 +82,9 @@ impl LockHolder {
 
     async fn start(options: NodeOptions, role: Role) -> Result<(RunningNode, Self), StartError> {
         let (incoming, requests) = unbounded_channel();
-        let acceptor = Acceptor { role: role.clone(), incoming, runtime: Handle::current() };
+        let acceptor =
+            Acceptor { role: Arc::new(Mutex::new(role.clone())), incoming, runtime: Handle::current() };
+        let (told, as_member) = (Arc::clone(&acceptor.role), role_in_cluster(&options.config));
         let on_claim: Arc<OnClaim> = Arc::new(move |dir| match acceptor.listen(dir) {
             Ok(listening) => Some(Box::new(listening)),
             Err(error) => {
@@ -95,6 +98,15 @@ impl LockHolder {
         // A command syncs everything before it exits, so the disk might as well work meanwhile.
         let disk = RealDisk::observed_by(on_claim, role == Role::Command);
         let node = RunningNode::start(NodeOptions { disk, ..options }).await?;
+        if let Some(broker) = node.broker() {
+            // A node that is configured as the only voter may find other nodes in its metadata, or be joined later.
+            let membership = broker.core().controller.membership();
+            task::spawn(async move {
+                if membership.await {
+                    *told.lock() = as_member;
+                }
+            });
+        }
         Ok((node, Self { role, requests, releases: Vec::new() }))
     }
 
@@ -138,9 +150,10 @@ fn is_lock_held(error: &StartError) -> bool {
 }
 
 fn role_of(config: &BrokerConfig) -> Role {
-    if config.quorum.is_none() {
-        return Role::Serve;
-    }
+    if config.quorum.is_none() { Role::Serve } else { role_in_cluster(config) }
+}
+
+fn role_in_cluster(config: &BrokerConfig) -> Role {
     let for_clients = config.advertised_listeners.iter().find(|listener| !listener.controller);
     Role::Cluster(for_clients.map(|listener| listener.address.to_string()).unwrap_or_default())
 }
@@ -148,7 +161,7 @@ fn role_of(config: &BrokerConfig) -> Role {
 /// Accepts connections on the sockets of a broker's directories, and sends the first response.
 #[derive(Clone)]
 struct Acceptor {
-    role: Role,
+    role: Arc<Mutex<Role>>,
     incoming: UnboundedSender<Incoming>,
     runtime: Handle,
 }
@@ -202,8 +215,9 @@ impl Acceptor {
                 return write_line(&mut stream, &format!("refused {why}")).await;
             }
         };
-        write_line(&mut stream, &self.role.to_string()).await?;
-        if request != Request::Ping && !matches!(self.role, Role::Cluster(_)) {
+        let role = self.role.lock().clone();
+        write_line(&mut stream, &role.to_string()).await?;
+        if request != Request::Ping && !matches!(role, Role::Cluster(_)) {
             // If the receiver is gone, this closes the connection.
             let _ = self.incoming.send(Incoming { request, stream, uid });
         }

@@ -32,6 +32,10 @@ pub struct StartReview {
 impl StartReview {
     #[must_use]
     pub fn of(config: &BrokerConfig) -> Self {
+        // As in a start, a sole voter with a controller listener may have other nodes in its metadata.
+        let is_sole_voter = config.quorum.is_none() && config.controller_listeners().next().is_some();
+        let accepting = is_sole_voter.then(|| config.accepting_nodes().ok()).flatten();
+        let config = accepting.as_ref().unwrap_or(config);
         let mut review = Self::default();
         let disk: Arc<dyn Disk> = RealDisk::new();
         review.check_listeners(config);

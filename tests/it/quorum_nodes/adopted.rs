@@ -22,8 +22,8 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-#[tokio::test]
-async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
+/// The three nodes on Kafka's directories, not started yet.
+pub fn stopped_cluster_of_kafkas() -> Nodes {
     let mut nodes = Nodes::none();
     let kafkas = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/cluster-node");
     for (id, directory) in (1..=3).zip(DIRECTORIES) {
@@ -37,6 +37,12 @@ async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
             fs::remove_dir_all(dir.join("elsewhere-0")).unwrap();
         }
     }
+    nodes
+}
+
+#[tokio::test]
+async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
+    let mut nodes = stopped_cluster_of_kafkas();
     nodes.start_all();
     nodes.all_in_sync("replicated", 3).await;
     assert_eq!(nodes.done(&["consume", "replicated", "-e"], "").lines().count(), 30);

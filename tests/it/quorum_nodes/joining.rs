@@ -27,10 +27,6 @@ fn named_cluster() -> Nodes {
     nodes
 }
 
-async fn until_logged(nodes: &Nodes, index: usize, words: &str) {
-    eventually(words, || async { nodes.log(index).contains(words).then_some(()) }).await;
-}
-
 #[tokio::test]
 async fn new_nodes_take_the_id_of_the_cluster_whatever_their_list_of_voters_is() {
     let mut nodes = named_cluster();
@@ -56,7 +52,7 @@ async fn wiped_nodes_write_no_id_while_a_voter_is_down() {
     fs::rename(nodes.dir(1), nodes.dir(9)).unwrap();
     (1..3).for_each(|index| nodes.launch_one(index));
     for index in 1..3 {
-        until_logged(&nodes, index, "needs the voters to learn its cluster id").await;
+        nodes.until_logged(index, "needs the voters to learn its cluster id").await;
         assert_eq!(cluster_id(&nodes, index), None);
     }
     nodes.kill(1);
@@ -178,6 +174,6 @@ async fn a_node_without_rights_that_cannot_derive_the_id_says_what_it_lacks_and_
     nodes.add(1, &["--set", &authorizer, "--cluster-id", ID]);
     let new = nodes.add(2, &["--set", &authorizer]);
     nodes.launch();
-    until_logged(&nodes, new, "add its principal to super.users").await;
+    nodes.until_logged(new, "add its principal to super.users").await;
     assert_eq!(cluster_id(&nodes, new), None);
 }

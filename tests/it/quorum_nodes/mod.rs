@@ -3,8 +3,11 @@
 //! codes.
 
 mod adopted;
+mod beside_kafka;
 mod copies;
+mod cordons;
 mod elections;
+mod features;
 mod joining;
 mod leaderless;
 pub mod nodes;
@@ -13,6 +16,7 @@ mod replicas;
 mod roles;
 mod share_groups;
 mod share_states;
+mod sole_voter;
 mod strangers;
 mod transactions;
 

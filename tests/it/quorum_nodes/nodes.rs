@@ -7,6 +7,8 @@ use std::process::{Child, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+use klamm_metadata::{MetadataRecord, records_of_file};
 use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::messages::describe_quorum_request::{
@@ -16,6 +18,7 @@ use klamm_protocol::messages::describe_quorum_response::PartitionData;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponsePartition};
+use klamm_record::Batch;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
@@ -149,6 +152,27 @@ impl Nodes {
 
     pub fn dir(&self, index: usize) -> PathBuf {
         self.folder.path().join(format!("n{index}"))
+    }
+
+    /// The records in the first segment of a node's metadata log, as far as they are written.
+    pub fn metadata_records(&self, index: usize) -> Vec<MetadataRecord> {
+        let segment = self.dir(index).join("__cluster_metadata-0/00000000000000000000.log");
+        let mut bytes = Bytes::from(fs::read(segment).unwrap());
+        let mut records = Vec::new();
+        while let Ok(batch) = Batch::first(&bytes) {
+            bytes = bytes.slice(batch.bytes.len()..);
+            records.extend(records_of_file(batch.bytes).unwrap());
+        }
+        records
+    }
+
+    /// Waits for a record in a node's metadata log.
+    pub async fn until_recorded(&self, index: usize, what: &str, is_it: impl Fn(&MetadataRecord) -> bool) {
+        eventually(what, || async { self.metadata_records(index).iter().any(&is_it).then_some(()) }).await;
+    }
+
+    pub async fn until_logged(&self, index: usize, words: &str) {
+        eventually(words, || async { self.log(index).contains(words).then_some(()) }).await;
     }
 
     fn log_file(&self, index: usize) -> PathBuf {
