@@ -5,6 +5,7 @@ pub mod cluster_source;
 pub mod cluster_target;
 pub mod copier;
 mod directory_source;
+pub mod directory_target;
+pub mod mirror;
 mod producing_target;
 pub mod restore;
-pub mod directory_target;

@@ -53,6 +53,7 @@ mod manual;
 mod message_tables;
 mod metadata_records;
 mod metrics;
+mod mirror_command;
 mod moves;
 mod older_clients;
 mod oracle;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, StdoutClosed, block_on};
 use klamm_cli_base::groups::view::Progress;
+use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::Partitions;
 use klamm_types::{Clock, SystemClock, parse_duration, print_duration};
@@ -65,23 +66,6 @@ pub(super) struct LagArgs {
 
     #[command(flatten)]
     connection: Connection,
-}
-
-/// A value of `--fail-above`.
-#[derive(Debug, Clone, Copy, PartialEq)]
-enum Limit {
-    Records(i64),
-    Time(Duration),
-}
-
-/// A plain number is a record count; a time needs a unit.
-fn parse_limit(text: &str) -> Result<Limit, String> {
-    let has_unit = text.ends_with(char::is_alphabetic);
-    let records = text.parse().ok().map(Limit::Records);
-    let time = || parse_duration(text).ok().filter(|_| has_unit).map(Limit::Time);
-    records
-        .or_else(time)
-        .ok_or_else(|| "a number of records, or a time with its unit (30s, 5m), is expected".to_owned())
 }
 
 pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {

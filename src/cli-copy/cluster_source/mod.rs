@@ -20,6 +20,7 @@ use crate::copier::{Cursor, Description, Fault, Read, ReadLimits, Selection, Sou
 pub struct ClusterSource {
     cluster: Cluster,
     selection: Selection,
+    reads_access: bool,
     /// Another cluster may take over the address, and old clusters have no topic IDs that would show it.
     cluster_id: Option<String>,
     /// The latest metadata of the selected topics.
@@ -32,12 +33,20 @@ impl ClusterSource {
     #[must_use]
     pub fn new(cluster: Cluster, selection: Selection) -> Self {
         let cluster_id = cluster.latest().cluster_id.clone();
-        Self { cluster, selection, cluster_id, topics: Mutex::default(), sessions: Mutex::default() }
+        Self {
+            cluster,
+            selection,
+            reads_access: true,
+            cluster_id,
+            topics: Mutex::default(),
+            sessions: Mutex::default(),
+        }
     }
 
+    /// Leaves out ACLs, quotas and users.
     #[must_use]
-    pub fn cluster(&self) -> &Cluster {
-        &self.cluster
+    pub fn without_access(self) -> Self {
+        Self { reads_access: false, ..self }
     }
 
     async fn read_description(&self) -> anyhow::Result<Description> {
@@ -53,7 +62,8 @@ impl ClusterSource {
             selected.iter().map(|(_, topic)| (topic.name.clone(), Arc::clone(topic))).collect();
         self.sessions.lock().retain(|partition, _| metadata.topics.contains_key(partition.topic.as_str()));
         let mut topics = topics::with_settings(&self.cluster, &selected, &mut omissions).await?;
-        let (acls, quotas) = access::read(&self.cluster, &mut omissions).await?;
+        let (acls, quotas) =
+            if self.reads_access { access::read(&self.cluster, &mut omissions).await? } else { (None, None) };
         let groups = groups::read(&self.cluster, &topics, &mut omissions).await;
         topics::add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {

@@ -29,7 +29,7 @@ pub use engine::copy;
 pub use fault::Fault;
 pub use options::{CopyArgs, Options};
 pub use report::{Gap, PartitionReport, Report, lag_text};
-pub use selection::{SCHEMAS_TOPIC, Selection};
+pub use selection::{SCHEMAS_TOPIC, Selection, parse_pattern};
 pub use signals::block_on;
 pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source};
 pub use target::{Checkpoint, Cut, CutCause, LastBatch, Position, Prepared, Run, Target};

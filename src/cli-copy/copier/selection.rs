@@ -4,6 +4,8 @@ use klamm_types::TopicName;
 
 /// The schema registry's log. Records that name a schema cannot be read without it.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
+/// Brokers and their tools use such names. They are copied only if a pattern has the prefix too.
+const RESERVED_PREFIX: &str = "__";
 
 /// Declare it after other positional arguments.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -17,7 +19,8 @@ pub struct Selection {
     pub exclude: Vec<String>,
 }
 
-fn parse_pattern(text: &str) -> Result<String, String> {
+/// Parses a topic name in which `*` matches any text.
+pub fn parse_pattern(text: &str) -> Result<String, String> {
     let name = TopicName::new(&text.replace('*', "x")).map_err(|error| error.to_string())?;
     match name.is_internal() {
         true => Err("a coordinator's topic cannot be copied; group offsets are copied without it".to_owned()),
@@ -29,14 +32,19 @@ impl Selection {
     #[must_use]
     pub fn includes(&self, topic: &TopicName) -> bool {
         let name = topic.as_str();
-        let is_reserved = name.starts_with("__");
-        let selects =
-            |pattern: &String| matches(pattern, name) && (!is_reserved || pattern.starts_with("__"));
-        let is_wanted = match self.topics.as_slice() {
-            [] => !is_reserved,
-            patterns => name == SCHEMAS_TOPIC || patterns.iter().any(selects),
+        let is_wanted = match self.topics.is_empty() {
+            true => !name.starts_with(RESERVED_PREFIX),
+            false => name == SCHEMAS_TOPIC || self.names(topic),
         };
         is_wanted && !topic.is_internal() && !self.exclude.iter().any(|pattern| matches(pattern, name))
+    }
+
+    /// Whether one of [`Self::topics`] matches.
+    #[must_use]
+    pub fn names(&self, topic: &TopicName) -> bool {
+        let is_reserved = topic.as_str().starts_with(RESERVED_PREFIX);
+        let may_match = |pattern: &&String| !is_reserved || pattern.starts_with(RESERVED_PREFIX);
+        self.topics.iter().filter(may_match).any(|pattern| matches(pattern, topic.as_str()))
     }
 
     /// The patterns with `*` that match none of `topics`.

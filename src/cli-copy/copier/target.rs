@@ -42,6 +42,8 @@ pub trait Target: Send {
 pub struct Prepared {
     /// The topics that cannot be written in this round.
     pub refused: Vec<(TopicName, Fault)>,
+    /// The topics that are no longer copied, because they have been promoted. That is not a failure.
+    pub promoted: Vec<TopicName>,
     /// For example, settings that the target does not know.
     pub omissions: Vec<Omission>,
 }

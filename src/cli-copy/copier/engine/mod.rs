@@ -2,7 +2,7 @@
 
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ const RETRY: Duration = Duration::from_millis(500);
 const QUIET: Duration = Duration::from_secs(5);
 
 /// Copies until the target has what the source had at the start or, when following, until a signal arrives or every
-/// partition has stopped. Errors of single partitions, gaps and omissions are printed, and are in the report.
+/// partition has stopped or been promoted. Errors of single partitions, gaps and omissions are printed, and are in the report.
 pub async fn copy(
     source: Arc<dyn Source>,
     target: &mut dyn Target,
@@ -43,6 +43,7 @@ pub async fn copy(
         screen: Screen::new(output),
         fetchers,
         partitions: Partitions::default(),
+        promoted: BTreeSet::new(),
         round: None,
         next_round_at: Some(Duration::ZERO),
         failing_since: None,
@@ -61,6 +62,7 @@ struct Engine<'a> {
     screen: Screen<'a>,
     fetchers: Fetchers,
     partitions: Partitions,
+    promoted: BTreeSet<TopicName>,
     round: Option<Round>,
     next_round_at: Option<Duration>,
     /// Since when rounds have failed to begin or to commit, and whether that has been said.
@@ -139,7 +141,7 @@ impl Engine<'_> {
     fn is_over(&self) -> bool {
         let all = &self.partitions.all;
         match self.options.follow {
-            Some(_) => !all.is_empty() && all.values().all(|one| one.error().is_some()),
+            Some(_) => all.len() + self.promoted.len() > 0 && all.values().all(|one| one.error().is_some()),
             None => self.next_round_at.is_none() && self.is_settled(),
         }
     }
@@ -151,7 +153,7 @@ impl Engine<'_> {
             }
             Err(error) => Err(error),
         };
-        let (description, prepared) = match prepared {
+        let (mut description, prepared) = match prepared {
             Ok(both) => both,
             Err(error) => {
                 self.tolerate(error)?;
@@ -164,6 +166,7 @@ impl Engine<'_> {
         self.screen.list(&description.omissions);
         self.screen.list(&prepared.omissions);
         self.forget_replaced_topics(&description);
+        self.leave_promoted(&mut description, prepared.promoted.into_iter().collect());
         let refused: BTreeMap<TopicName, Fault> = prepared.refused.into_iter().collect();
         for topic in &description.topics {
             for (name, bounds) in topic.topic_partitions() {
@@ -197,6 +200,16 @@ impl Engine<'_> {
             replaced.push(&old.name);
         }
         self.partitions.all.retain(|name, _| replaced.binary_search(&&name.topic).is_err());
+    }
+
+    fn leave_promoted(&mut self, description: &mut Description, promoted: BTreeSet<TopicName>) {
+        for topic in promoted.difference(&self.promoted) {
+            self.screen
+                .say(Level::Info, format_args!("topic {topic} has been promoted, and is no longer copied"));
+        }
+        description.topics.retain(|topic| !promoted.contains(&topic.name));
+        self.partitions.all.retain(|name, _| !promoted.contains(&name.topic));
+        self.promoted = promoted;
     }
 
     /// Passes an error on, unless it is transient and there is patience left.

@@ -327,3 +327,6 @@ fn unreadable(offset: i64, error: &BatchError) -> Step {
         ),
     }))
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,116 @@
+//! `klamm mirror`: keeps read-only copies of another cluster's topics, with the same offsets, and promotes them.
+
+mod fail_back;
+mod promote;
+mod run;
+mod saved;
+mod status;
+mod target;
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, bail};
+use clap::Subcommand;
+use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_client::Cluster;
+use klamm_client::mirror::{MirrorTopic, Mirrors};
+use klamm_types::TopicName;
+
+use crate::copier::Selection;
+
+/// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
+///
+/// The source is any Kafka from 2.4 on, or klamm. The target (-b) is a klamm cluster, in which the mirrored topics are
+/// replicated as usual, can be consumed, and refuse producers until they are promoted. Group offsets are copied too, so
+/// consumers continue in the target where they were.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm mirror run --from kafka1:9092 -b standby:9092
+  klamm mirror status --from @main -b @standby
+  klamm mirror promote --from @main -b @standby --execute    # planned
+  klamm mirror promote -b @standby --force --execute         # the source is lost
+  klamm mirror run --from @standby -b @main --fail-back")]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    Run(run::Args),
+    Status(status::Args),
+    Promote(promote::Args),
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    match &args.action {
+        Action::Run(args) => run::run(args, output),
+        Action::Status(args) => status::run(args, output),
+        Action::Promote(args) => promote::run(args, output),
+    }
+}
+
+/// The two clusters. `-F`, `-X` and the environment apply only to the target.
+#[derive(Debug, clap::Args)]
+struct Clusters {
+    /// The source's bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties
+    #[arg(long, value_name = "HOST:PORT[,…]", help_heading = CONNECTION_HEADING)]
+    from: Option<String>,
+
+    /// Read the source's client properties from a file; -F and -X apply only to the target
+    #[arg(long, value_name = "FILE", requires = "from", help_heading = CONNECTION_HEADING)]
+    from_config: Option<PathBuf>,
+
+    #[command(flatten)]
+    target: Connection,
+}
+
+impl Clusters {
+    async fn source(&self, output: &mut Output) -> anyhow::Result<Option<Cluster>> {
+        let Some(from) = &self.from else { return Ok(None) };
+        let properties = ClientProperties::of_second_cluster("--from-config", self.from_config.as_deref())?;
+        let connection =
+            Connection { bootstrap: Some(from.clone()), dir: None, timeout: self.target.timeout, properties };
+        connection.cluster(output).await.context("cannot connect to the source").map(Some)
+    }
+
+    async fn target(&self, output: &mut Output) -> anyhow::Result<Cluster> {
+        let cluster = self.target.cluster(output).await?;
+        if let Some(why) = Mirrors::new(cluster.clone()).obstacle().await? {
+            bail!("{} cannot be the target of a mirror: {why}", cluster.bootstrap());
+        }
+        Ok(cluster)
+    }
+}
+
+/// The topics of the target that are or were copies, sorted. With `source`, only those of that cluster. Fails if a topic
+/// that `patterns` names is not among them.
+async fn copies(
+    target: &Cluster,
+    source: Option<&Cluster>,
+    patterns: &[String],
+) -> anyhow::Result<Vec<(TopicName, MirrorTopic)>> {
+    let selection = Selection { topics: patterns.to_vec(), exclude: Vec::new() };
+    let source_id = source.map(|source| source.latest().cluster_id.clone().unwrap_or_default());
+    let all = Mirrors::new(target.clone()).describe(None).await?.into_iter();
+    let mut found: Vec<_> =
+        all.filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, topic))).collect();
+    found.retain(|(name, _)| patterns.is_empty() || selection.names(name));
+    found.sort_by(|(one, _), (other, _)| one.cmp(other));
+    for name in selection.named() {
+        let Some((_, topic)) = found.iter().find(|(found, _)| *found == name) else {
+            bail!("the target has no mirror of topic {name}; 'klamm mirror status' lists its mirrors");
+        };
+        if let Some(id) = source_id.as_ref().filter(|id| **id != topic.source.cluster_id) {
+            bail!(
+                "topic {name} is a copy from cluster {}, but '--from' is cluster {id}",
+                topic.source.cluster_id
+            );
+        }
+    }
+    found.retain(|(_, topic)| source_id.as_ref().is_none_or(|id| *id == topic.source.cluster_id));
+    Ok(found)
+}

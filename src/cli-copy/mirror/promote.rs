@@ -1,0 +1,414 @@
+//! `klamm mirror promote`: makes mirrors ordinary topics, after copying the rest or by force.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::bail;
+use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::groups::requests::concurrently;
+use klamm_cli_base::output::{Output, Table};
+use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
+use klamm_client::{ClientError, Cluster};
+use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
+use serde::Serialize;
+
+use super::status::{cell, partitions_of, report_errors, statuses};
+use super::target::MirrorTarget;
+use super::{Clusters, copies};
+use crate::cluster_source::ClusterSource;
+use crate::cluster_target::TargetOptions;
+use crate::cluster_target::access::Scope;
+use crate::cluster_target::groups::{self, Existing};
+use crate::copier::{self, Report, SCHEMAS_TOPIC, Selection, Source, parse_pattern};
+
+/// How long the source has to go without a write before its producers are taken to have stopped.
+const QUIET: Duration = Duration::from_secs(1);
+/// How long a forced promotion tries to copy from a partition that fails.
+const FORCED_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Make mirrors ordinary topics that accept producers.
+///
+/// A planned promotion needs --from, and the source's producers and consumers have to be stopped. It copies the
+/// remaining records and group offsets itself, and waits until the lag is 0, nothing more arrives and no transaction is
+/// open. With --force it does not wait, and lists the open transactions that it aborts.
+///
+/// A promotion raises the leader epochs and the next producer ID above those in the copy. If it is interrupted, run it
+/// again.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm mirror promote --from @main -b @standby              # shows what it would do
+  klamm mirror promote --from @main -b @standby orders --execute
+  klamm mirror promote -b @standby --force --execute         # the source is lost")]
+pub(super) struct Args {
+    /// Topics, in which * matches any text [default: all mirrors, or with --from all of that source]
+    #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
+    topics: Vec<String>,
+
+    /// Promote even if records are missing or transactions are open; with --from, first copy what can be read
+    #[arg(long, required_unless_present = "from")]
+    force: bool,
+
+    /// Exit with 4 and promote nothing if the source is still being written to after this time
+    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_duration, conflicts_with = "force")]
+    wait: Duration,
+
+    /// Promote; without this, only show what would be promoted
+    #[arg(long)]
+    execute: bool,
+
+    /// Print one JSON object for each topic
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    clusters: Clusters,
+}
+
+type Topics = Vec<(TopicName, MirrorTopic)>;
+
+#[derive(Debug, Serialize)]
+struct Row {
+    topic: String,
+    state: &'static str,
+    partitions: usize,
+    /// The offsets that the source has and the target does not.
+    lag: Option<i64>,
+    /// Aborted by the promotion, or without `executed`, open now.
+    transactions: Vec<Transaction>,
+    executed: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct Transaction {
+    partition: i32,
+    producer_id: i64,
+    first_offset: i64,
+}
+
+impl From<&MirrorTransaction> for Transaction {
+    fn from(open: &MirrorTransaction) -> Self {
+        Self { partition: open.partition, producer_id: open.producer_id.0, first_offset: open.first_offset.0 }
+    }
+}
+
+pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    copier::block_on(async {
+        let target = args.clusters.target(output).await?;
+        let source = match args.clusters.source(output).await {
+            // Without the source's cluster ID, the mirrors of other sources could be taken for its own.
+            Err(error) if args.force && error.is::<ClientError>() => {
+                ensure_one_source(&target, &args.topics)
+                    .await
+                    .map_err(|why| error.context(why).context(UNREACHABLE))?;
+                output.warn("the source cannot be reached, so nothing more is copied");
+                None
+            }
+            source => source?,
+        };
+        let topics = promotable(copies(&target, source.as_ref(), &args.topics).await?, args)?;
+        if !args.execute {
+            return plan(args, (&target, source.as_ref()), &topics, output).await;
+        }
+        let promotion = Promotion::new(args, target, source, topics);
+        promotion.execute(output).await
+    })
+}
+
+const UNREACHABLE: &str = "name the topics to promote";
+
+async fn ensure_one_source(target: &Cluster, patterns: &[String]) -> Result<(), String> {
+    let topics = copies(target, None, patterns).await.map_err(|error| in_one_line(&error))?;
+    let mut sources =
+        topics.iter().filter(|(_, it)| it.state == MirrorState::Mirror).map(|(_, it)| &it.source.cluster_id);
+    let first = sources.next();
+    match patterns.is_empty() && sources.any(|source| Some(source) != first) {
+        true => Err("the target has mirrors of several clusters".to_owned()),
+        false => Ok(()),
+    }
+}
+
+/// Topics that are promoted already are kept only if nothing else is left, so that the command can be repeated.
+fn promotable(mut topics: Topics, args: &Args) -> anyhow::Result<Topics> {
+    let is_restored = |(_, topic): &&(TopicName, MirrorTopic)| topic.state == MirrorState::Restore;
+    if let Some((name, topic)) =
+        topics.iter().filter(is_restored).find(|(_, topic)| args.topics.contains(&topic.name))
+        && !args.force
+    {
+        bail!("topic {name} {}; '--force' keeps the part that has been restored", topic.state.remedy());
+    }
+    topics.retain(|one| !is_restored(&one) || args.topics.contains(&one.1.name));
+    if topics.iter().any(|(_, topic)| topic.state.is_read_only()) {
+        topics.retain(|(_, topic)| topic.state.is_read_only());
+    }
+    if topics.is_empty() {
+        bail!("the target has no such mirrors; 'klamm mirror status' lists its mirrors and their sources");
+    }
+    Ok(topics)
+}
+
+async fn plan(
+    args: &Args,
+    (target, source): (&Cluster, Option<&Cluster>),
+    topics: &Topics,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let (statuses, mut open) =
+        (statuses(target, source, topics).await?, open_transactions(target, topics).await?);
+    let rows = statuses.iter().map(|status| Row {
+        topic: status.topic.clone(),
+        state: status.state,
+        partitions: status.partitions.len(),
+        lag: status.lag,
+        transactions: open.remove(status.topic.as_str()).unwrap_or_default(),
+        executed: false,
+    });
+    print(&rows.collect::<Vec<_>>(), args, output)?;
+    let has_errors = report_errors(&statuses, output);
+    output.info("nothing was changed: add --execute to promote these topics");
+    Ok(Exit::failed_if(has_errors && !args.force))
+}
+
+async fn open_transactions(
+    target: &Cluster,
+    topics: &Topics,
+) -> Result<BTreeMap<TopicName, Vec<Transaction>>, ClientError> {
+    let mut writes = Vec::new();
+    for (name, topic) in topics.iter().filter(|(_, topic)| topic.state.is_copying()) {
+        writes
+            .extend(partitions_of(name, topic.partitions.len()).map(|it| MirrorWrite::nothing(it, topic.id)));
+    }
+    let names: Vec<TopicName> = writes.iter().map(|write| write.partition.topic.clone()).collect();
+    let mut open: BTreeMap<TopicName, Vec<Transaction>> = BTreeMap::new();
+    for (name, log) in names.into_iter().zip(Mirrors::new(target.clone()).write(writes).await) {
+        for transaction in &log?.open_transactions {
+            open.entry(name.clone()).or_default().push(transaction.into());
+        }
+    }
+    Ok(open)
+}
+
+fn print(rows: &[Row], args: &Args, output: &mut Output) -> std::io::Result<()> {
+    if args.json {
+        return rows.iter().try_for_each(|row| output.json(row));
+    }
+    let heading = if args.execute { ">ABORTED" } else { ">OPEN-TRANSACTIONS" };
+    let mut topics = Table::new(["TOPIC", "STATE", ">PARTITIONS", ">LAG", heading]);
+    let mut transactions = Table::new(["TOPIC", ">PARTITION", ">PRODUCER-ID", ">FIRST-OFFSET"]);
+    for Row { topic, state, partitions, lag, transactions: open, .. } in rows {
+        topics.row([
+            topic.clone(),
+            (*state).to_owned(),
+            partitions.to_string(),
+            cell(*lag),
+            open.len().to_string(),
+        ]);
+        for one in open {
+            let numbers =
+                [one.partition.into(), one.producer_id, one.first_offset].map(|number| number.to_string());
+            transactions.row([topic.clone()].into_iter().chain(numbers));
+        }
+    }
+    output.table(&topics)?;
+    if rows.iter().any(|row| !row.transactions.is_empty()) {
+        output.line("")?;
+        output.table(&transactions)?;
+    }
+    Ok(())
+}
+
+struct Promotion<'a> {
+    args: &'a Args,
+    target: Cluster,
+    /// Limited to the topics that are still mirrors; `None` if there are none.
+    source: Option<Arc<ClusterSource>>,
+    topics: Topics,
+}
+
+impl<'a> Promotion<'a> {
+    fn new(args: &'a Args, target: Cluster, source: Option<Cluster>, topics: Topics) -> Self {
+        let mirrors = topics.iter().filter(|(_, topic)| topic.state == MirrorState::Mirror);
+        let names: Vec<String> = mirrors.map(|(_, topic)| topic.name.clone()).collect();
+        let exclude = [SCHEMAS_TOPIC.to_owned()].into_iter().filter(|name| !names.contains(name)).collect();
+        let source = source.filter(|_| !names.is_empty());
+        let selection = Selection { topics: names, exclude };
+        let source = source.map(|source| Arc::new(ClusterSource::new(source, selection).without_access()));
+        Self { args, target, source, topics }
+    }
+
+    async fn execute(mut self, output: &mut Output) -> anyhow::Result<Exit> {
+        let mut exit = Exit::Done;
+        match self.source.clone() {
+            Some(source) if self.args.force => match self.copy(&source, FORCED_PATIENCE, output).await {
+                Ok(report) if report.interrupted => return Ok(Exit::Interrupted),
+                Ok(_) => {}
+                Err(error) => output.warn(format_args!("nothing more is copied: {}", in_one_line(&error))),
+            },
+            Some(source) => exit = self.catch_up(&source, output).await?,
+            None => {}
+        }
+        let mirrors = Mirrors::new(self.target.clone());
+        let outcomes = concurrently(&self.topics, |(name, topic)| {
+            let (mirrors, name, id) = (mirrors.clone(), name.clone(), topic.id);
+            async move { mirrors.promote(&name, id).await }
+        });
+        let mut promoted = Vec::new();
+        for (outcome, (name, _)) in outcomes.await.into_iter().zip(&self.topics) {
+            match outcome {
+                Ok(one) => promoted.push(one),
+                Err(error) => {
+                    output
+                        .error(format_args!("topic {name} is not promoted: {error}; run the command again"));
+                    exit = Exit::Failed;
+                }
+            }
+        }
+        let lags = self.look_back(promoted.iter().map(|one| &one.topic).collect(), output).await;
+        let rows = promoted.iter().map(|one| Row {
+            topic: one.topic.name.clone(),
+            state: one.topic.state.name(),
+            partitions: one.topic.partitions.len(),
+            lag: lags.get(&one.topic.name).copied(),
+            transactions: one.aborted.iter().map(Transaction::from).collect(),
+            executed: true,
+        });
+        print(&rows.collect::<Vec<_>>(), self.args, output)?;
+        for (name, lag) in lags.iter().filter(|(_, lag)| **lag > 0 && !self.args.force) {
+            output.error(format_args!(
+                "topic {name}: {} arrived in the source during the promotion, and the target does not have them; 'klamm \
+                 mirror run --fail-back' with the same clusters resumes the mirror",
+                plural(lag, "record")
+            ));
+            exit = Exit::Failed;
+        }
+        Ok(exit)
+    }
+
+    async fn copy(
+        &self,
+        source: &Arc<ClusterSource>,
+        patience: Duration,
+        output: &mut Output,
+    ) -> anyhow::Result<Report> {
+        let mut target =
+            MirrorTarget::new(self.target.clone(), TargetOptions::mirror(None, Scope::Nothing)).await?;
+        copier::copy(
+            Arc::clone(source) as Arc<dyn Source>,
+            &mut target,
+            &super::run::options(patience),
+            output,
+        )
+        .await
+    }
+
+    /// Copies until two rounds end at the same offsets with no transaction open. Any other result is an error.
+    async fn catch_up(&mut self, source: &Arc<ClusterSource>, output: &mut Output) -> anyhow::Result<Exit> {
+        let (clock, mut exit) = (Arc::clone(self.target.clock()), Exit::Done);
+        let (mut previous, mut deadline, mut told) = (None, None, None);
+        loop {
+            let report = self.copy(source, self.target.options().api_timeout, output).await?;
+            match report.exit(false) {
+                _ if report.interrupted => return Err(Exit::Interrupted.into()),
+                Exit::Done => {}
+                Exit::Damage => exit = Exit::Damage,
+                _ => bail!(
+                    "nothing is promoted, because the copy is incomplete; '--force' promotes what the target has"
+                ),
+            }
+            let ends = report.partitions.iter().map(|one| (one.topic_partition(), one.source_end_offset));
+            let ends: BTreeMap<TopicPartition, Option<i64>> = ends.collect();
+            let deadline = *deadline.get_or_insert(clock.elapsed() + self.args.wait);
+            if let Some(previous) = &previous {
+                let Some(why) = self.obstacle(previous, &ends).await? else { return Ok(exit) };
+                if clock.elapsed() >= deadline {
+                    let waited = print_duration(self.args.wait);
+                    output.error(format_args!("nothing is promoted after {waited}: {why}, or use '--force'"));
+                    return Err(Exit::Condition.into());
+                }
+                if told.replace(why.clone()).as_ref() != Some(&why) {
+                    output.info(format_args!("waiting: {why}"));
+                }
+            }
+            previous = Some(ends);
+            clock.wait(QUIET).await;
+        }
+    }
+
+    async fn obstacle(
+        &mut self,
+        previous: &BTreeMap<TopicPartition, Option<i64>>,
+        ends: &BTreeMap<TopicPartition, Option<i64>>,
+    ) -> Result<Option<String>, ClientError> {
+        if let Some((moved, _)) = ends.iter().find(|(partition, end)| previous.get(partition) != Some(end)) {
+            return Ok(Some(format!(
+                "topic {} is still written to in the source; stop its producers",
+                moved.topic
+            )));
+        }
+        // The copy may have added partitions.
+        let names: Vec<&str> = self.topics.iter().map(|(name, _)| name.as_str()).collect();
+        let described = Mirrors::new(self.target.clone()).describe(Some(&names)).await?.into_iter();
+        self.topics =
+            described.filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, topic))).collect();
+        let open = open_transactions(&self.target, &self.topics).await?;
+        Ok(open.iter().find_map(|(topic, open)| Some((topic, open.first()?))).map(|(topic, open)| {
+            let Transaction { partition, producer_id, first_offset } = open;
+            format!(
+                "producer {producer_id} has an open transaction in {topic}-{partition} from offset {first_offset}; end it \
+                 in the source"
+            )
+        }))
+    }
+
+    /// Returns the offsets that each topic has left behind in the source. Also advances the groups once more, since a
+    /// running mirror may have stored older offsets just before the promotion.
+    async fn look_back(&self, promoted: Vec<&MirrorTopic>, output: &mut Output) -> BTreeMap<String, i64> {
+        let Some(source) = &self.source else { return BTreeMap::new() };
+        let mut description = match source.describe().await {
+            Ok(description) => description,
+            Err(error) => {
+                output.warn(format_args!(
+                    "cannot tell whether the source has more records: {}",
+                    in_one_line(&error)
+                ));
+                return BTreeMap::new();
+            }
+        };
+        let is_same = |it: &&&MirrorTopic| {
+            let id = description.topic(&it.name).map(|topic| topic.id.unwrap_or_default());
+            id.is_some_and(|id| it.source.topic_id.is_zero() || id == it.source.topic_id)
+        };
+        let promoted: BTreeMap<&str, &MirrorTopic> =
+            promoted.iter().filter(is_same).map(|it| (it.name.as_str(), *it)).collect();
+        let end = |partition: &TopicPartition| {
+            let found = promoted
+                .get(partition.topic.as_str())?
+                .partitions
+                .get(usize::try_from(partition.partition).ok()?)?;
+            Some(found.promotions.last()?.offset.0)
+        };
+        let mut lags = BTreeMap::new();
+        for topic in description.topics.iter().filter(|topic| promoted.contains_key(topic.name.as_str())) {
+            let lag = |(it, bounds): (TopicPartition, Option<copier::Bounds>)| {
+                Some((bounds?.end - end(&it).unwrap_or(0).max(bounds?.start)).max(0))
+            };
+            lags.extend(
+                topic
+                    .topic_partitions()
+                    .map(lag)
+                    .sum::<Option<i64>>()
+                    .map(|lag| (topic.name.to_string(), lag)),
+            );
+        }
+        // A forced promotion may include partitions that have diverged.
+        if !self.args.force {
+            for group in &mut description.groups {
+                group.offsets.retain(|it| end(&it.topic_partition()).is_some_and(|end| it.offset <= end));
+            }
+            // The last round has reported the groups that cannot be stored.
+            groups::commit(&self.target, description.groups, Existing::Advance).await;
+        }
+        lags
+    }
+}

@@ -1,0 +1,120 @@
+//! `klamm mirror run`: copies from the source until it is stopped.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::output::Output;
+use klamm_types::parse_duration;
+
+use super::Clusters;
+use super::target::MirrorTarget;
+use crate::cluster_source::ClusterSource;
+use crate::cluster_target::TargetOptions;
+use crate::cluster_target::access::{AccessArgs, Scope};
+use crate::copier::{self, CopyArgs, Options, Selection};
+
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+/// Copy topics into the target and keep them up to date.
+///
+/// Records are copied as they arrive. New topics and partitions, settings, group offsets, ACLs and quotas follow in
+/// each interval. The process keeps no state: it can be stopped or killed, and started again on any host. A partition
+/// that cannot be copied stops with a message while the others continue. The process ends when all its topics are
+/// promoted.
+///
+/// Exit codes: 1 if a partition or a group could not be copied, 3 if the source deleted records before they were copied.
+#[derive(Debug, clap::Args)]
+#[command(
+    mut_arg("from", |arg| arg.required(true)),
+    after_help = "\
+Examples:
+  klamm mirror run --from kafka1:9092 -b standby:9092
+  klamm mirror run --from @main -b @standby 'orders.*' payments --throttle 50MiB
+  klamm mirror run --from kafka1:9093 --from-config kafka.properties -b standby:9093 -F standby.properties
+  klamm mirror run --from @main -b @standby orders --once --cut    # after an unclean election
+  klamm mirror run --from @standby -b @main --fail-back"
+)]
+pub(super) struct Args {
+    #[command(flatten)]
+    selection: Selection,
+
+    /// Copy what the source has now, and exit
+    #[arg(long)]
+    once: bool,
+
+    /// How often topics, settings, group offsets, ACLs and quotas are copied
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, conflicts_with = "once")]
+    interval: Duration,
+
+    /// The replication factor of new topics [default: the source's, or the number of brokers if that is lower]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+
+    /// Where the source has lost records, as in an unclean election, save them and cut them from the copy
+    #[arg(long)]
+    cut: bool,
+
+    /// Turn topics of the target that were mirrored between these clusters into mirrors; what the target has
+    /// written since the promotion is saved and cut. Implies --cut
+    #[arg(long)]
+    fail_back: bool,
+
+    /// Where the records are saved before they are cut
+    #[arg(long, value_name = "DIR", default_value = "klamm-cut")]
+    save_to: PathBuf,
+
+    #[command(flatten)]
+    access: AccessArgs,
+
+    #[command(flatten)]
+    copy: CopyArgs,
+
+    #[command(flatten)]
+    clusters: Clusters,
+}
+
+pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    if args.interval < INTERVAL_MIN {
+        return Err(usage("'--interval' must be at least 100ms"));
+    }
+    copier::block_on(async {
+        let target = args.clusters.target(output).await?;
+        let source = args.clusters.source(output).await?.ok_or_else(|| usage("'--from' is required"))?;
+        let options = Options {
+            args: args.copy.clone(),
+            follow: (!args.once).then_some(args.interval),
+            cuts_diverged: args.cut || args.fail_back,
+            ..options(source.options().api_timeout)
+        };
+        let scope = args.access.scope(&args.selection);
+        let mut target =
+            MirrorTarget::new(target, TargetOptions::mirror(args.replication_factor, scope)).await?;
+        if options.cuts_diverged {
+            target.save_to(args.save_to.clone());
+        }
+        if args.fail_back {
+            target.fail_back_from(source.clone());
+        }
+        let source = ClusterSource::new(source, args.selection.clone());
+        let source = if scope == Scope::Nothing { source.without_access() } else { source };
+        let report = copier::copy(Arc::new(source), &mut target, &options, output).await?;
+        report.print(args.copy.json, output)?;
+        Ok(report.exit(!args.once))
+    })
+}
+
+/// For one round that cuts nothing.
+pub(super) fn options(patience: Duration) -> Options {
+    Options {
+        args: CopyArgs::default(),
+        follow: None,
+        follows_start: true,
+        cuts_diverged: false,
+        divergence_remedy: "'klamm mirror run --cut' saves them to a directory, cuts them and continues",
+        recopies_compacted: true,
+        source_compacts: true,
+        patience,
+    }
+}

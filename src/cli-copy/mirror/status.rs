@@ -1,0 +1,291 @@
+//! `klamm mirror status`: the state of the target's mirrors, and how far they are behind the source.
+
+use std::collections::BTreeMap;
+
+use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::lag_limit::{Limit, parse_limit};
+use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::queries;
+use klamm_client::mirror::{MirrorState, MirrorTopic};
+use klamm_client::{Cluster, Position, Topics, Unread};
+use klamm_types::{TopicName, TopicPartition, duration_of_ms, plural, print_duration};
+use serde::Serialize;
+
+use super::{Clusters, copies};
+use crate::copier::{Bounds, lag_text, parse_pattern};
+
+/// Show the target's mirrors and, with --from, their lag in records and in time.
+///
+/// The lag in time is the age of the first record that the target does not have. The clusters are asked directly, so
+/// the result is also right if 'klamm mirror run' is not running.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  klamm mirror status -b @standby
+  klamm mirror status --from @main -b @standby orders --partitions
+  klamm mirror status --from @main -b @standby --fail-above 1m || alert")]
+pub(super) struct Args {
+    /// Topics, in which * matches any text [default: all that are or were copies]
+    #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
+    topics: Vec<String>,
+
+    /// Show each partition
+    #[arg(long)]
+    partitions: bool,
+
+    /// Exit with 4 if a mirror's lag exceeds this number of records or this time (30s, 5m), or there is no mirror; may be
+    /// repeated
+    #[arg(long, value_name = "N|TIME", value_parser = parse_limit, requires = "from")]
+    fail_above: Vec<Limit>,
+
+    /// Print one JSON object for each topic
+    #[arg(long)]
+    json: bool,
+
+    #[command(flatten)]
+    clusters: Clusters,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct TopicStatus {
+    pub(super) topic: String,
+    id: String,
+    pub(super) state: &'static str,
+    source_cluster_id: String,
+    pub(super) lag: Option<i64>,
+    pub(super) lag_ms: Option<i64>,
+    /// Why the mirror cannot follow its source, or could not be examined.
+    pub(super) error: Option<String>,
+    pub(super) partitions: Vec<PartitionStatus>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct PartitionStatus {
+    partition: i32,
+    /// `None` if the target does not have the partition yet.
+    end_offset: Option<i64>,
+    source_end_offset: Option<i64>,
+    lag: Option<i64>,
+    lag_ms: Option<i64>,
+    /// The end of the copied records, once it is promoted.
+    promoted_at_offset: Option<i64>,
+}
+
+impl TopicStatus {
+    /// The limit in words, if the lag is above it or unknown.
+    fn exceeded(&self, limit: Limit) -> Option<String> {
+        match limit {
+            Limit::Records(most) => self.lag.is_none_or(|lag| lag > most).then(|| plural(most, "record")),
+            Limit::Time(most) => {
+                self.lag_ms.is_none_or(|ms| duration_of_ms(ms) > most).then(|| print_duration(most))
+            }
+        }
+    }
+}
+
+type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
+
+pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    block_on(0, async {
+        let (target, source) = (args.clusters.target(output).await?, args.clusters.source(output).await?);
+        let topics = copies(&target, source.as_ref(), &args.topics).await?;
+        let statuses = statuses(&target, source.as_ref(), &topics).await?;
+        if args.json {
+            statuses.iter().try_for_each(|status| output.json(status))?;
+        } else {
+            output.table(&if args.partitions {
+                partition_table(&statuses)
+            } else {
+                topic_table(&statuses)
+            })?;
+        }
+        let mirrors: Vec<_> =
+            statuses.iter().filter(|status| status.state == MirrorState::Mirror.name()).collect();
+        let lacks_mirrors = mirrors.is_empty() && !args.fail_above.is_empty();
+        if statuses.is_empty() || lacks_mirrors {
+            output.info(format_args!(
+                "the target has no mirrors{}",
+                if source.is_some() { " of this source" } else { "" }
+            ));
+        }
+        let mut exit = if lacks_mirrors { Exit::Condition } else { Exit::Done };
+        for status in mirrors.into_iter().filter(|status| status.error.is_none()) {
+            if let Some(limit) = args.fail_above.iter().find_map(|limit| status.exceeded(*limit)) {
+                output.info(format_args!("topic {} is more than {limit} behind", status.topic));
+                exit = Exit::Condition;
+            }
+        }
+        Ok(if report_errors(&statuses, output) { Exit::Failed } else { exit })
+    })
+}
+
+/// Returns whether there are any.
+pub(super) fn report_errors(statuses: &[TopicStatus], output: &mut Output) -> bool {
+    for status in statuses {
+        if let Some(error) = &status.error {
+            output.error(format_args!("topic {}: {error}", status.topic));
+        }
+    }
+    statuses.iter().any(|status| status.error.is_some())
+}
+
+/// The target is read first, so that it is never ahead of a source that is being written to.
+pub(super) async fn statuses(
+    target: &Cluster,
+    source: Option<&Cluster>,
+    topics: &[(TopicName, MirrorTopic)],
+) -> anyhow::Result<Vec<TopicStatus>> {
+    let partitions = topics.iter().flat_map(|(name, topic)| partitions_of(name, topic.partitions.len()));
+    let copied = bounds(target, &partitions.collect::<Vec<_>>()).await;
+    let mut statuses: Vec<TopicStatus> =
+        topics.iter().map(|(name, topic)| in_target(name, topic, &copied)).collect();
+    let Some(source) = source else { return Ok(statuses) };
+    let metadata = source.metadata(Topics::All).await?;
+    let mut partitions = Vec::new();
+    for ((name, topic), status) in topics.iter().zip(&mut statuses) {
+        let id = topic.source.topic_id;
+        match metadata.topics.get(name.as_str()) {
+            _ if topic.state != MirrorState::Mirror => {}
+            None => {
+                status.error = Some("the source does not have it, or hides it from this client".to_owned())
+            }
+            Some(found) if !id.is_zero() && found.id != id => {
+                status.error =
+                    Some(format!("the source has recreated it: its ID was {id}, and is {}", found.id));
+            }
+            Some(found) => partitions.extend(partitions_of(name, found.partitions.len())),
+        }
+    }
+    add_lags(source, bounds(source, &partitions).await, &mut statuses).await;
+    Ok(statuses)
+}
+
+pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<Item = TopicPartition> {
+    (0..).take(count).map(|number| TopicPartition::new(topic.clone(), number))
+}
+
+async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> AllBounds {
+    let offset = |found: queries::FoundOffset| found.offset.unwrap_or_default().0;
+    let all = queries::bounds_of(cluster, partitions).await.into_iter().map(|(partition, found)| {
+        let found = found.map_err(|error| queries::partition_error_message(&partition, &error));
+        (partition, found.map(|(start, end)| Bounds { start: offset(start), end: offset(end) }))
+    });
+    all.collect()
+}
+
+fn in_target(name: &TopicName, topic: &MirrorTopic, copied: &AllBounds) -> TopicStatus {
+    let (mut partitions, mut error) = (Vec::new(), None);
+    for (partition, described) in partitions_of(name, topic.partitions.len()).zip(&topic.partitions) {
+        let found = copied.get(&partition);
+        error = error.or_else(|| Some(format!("in the target, {}", found?.as_ref().err()?)));
+        let promotion = described.promotions.last().filter(|_| topic.state == MirrorState::Promoted);
+        partitions.push(PartitionStatus {
+            partition: partition.partition,
+            end_offset: found.and_then(|found| Some(found.as_ref().ok()?.end)),
+            promoted_at_offset: promotion.map(|promotion| promotion.offset.0),
+            ..PartitionStatus::default()
+        });
+    }
+    TopicStatus {
+        topic: topic.name.clone(),
+        id: topic.id.to_string(),
+        state: topic.state.name(),
+        source_cluster_id: topic.source.cluster_id.clone(),
+        lag: None,
+        lag_ms: None,
+        error,
+        partitions,
+    }
+}
+
+async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicStatus]) {
+    let (mut places, mut positions) = (Vec::new(), Vec::new());
+    for (partition, found) in available {
+        let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
+            continue;
+        };
+        let (status, number) = (&mut statuses[at], usize::try_from(partition.partition).unwrap_or(0));
+        if number >= status.partitions.len() {
+            status
+                .partitions
+                .push(PartitionStatus { partition: partition.partition, ..PartitionStatus::default() });
+        }
+        match (found, status.partitions.get(number)) {
+            (Ok(Bounds { start, end }), Some(copy)) => {
+                places.push((at, number));
+                positions.push(Position { partition, committed: copy.end_offset, start, end });
+            }
+            (found, _) => status.error = found.err().map(|error| format!("in the source, {error}")),
+        }
+    }
+    let (unread, now_ms) = (source.unread(&positions).await, source.clock().now_ms());
+    for (((at, number), position), unread) in places.into_iter().zip(&positions).zip(unread) {
+        let (status, name, end) = (&mut statuses[at], &position.partition, position.end);
+        let one = &mut status.partitions[number];
+        (one.source_end_offset, one.lag) = (Some(end), position.lag());
+        one.lag_ms = match unread {
+            Unread::Nothing => Some(0),
+            Unread::Since(written_ms) => Some((now_ms - written_ms).max(0)),
+            Unread::Unknown(_) => None,
+        };
+        if let Some(copied) = position.committed.filter(|&copied| copied > end) {
+            status.error = Some(format!(
+                "{name} ends at offset {copied}, but at {end} in the source, as after an unclean leader election; 'klamm \
+                 mirror run --cut' saves and cuts what the source has lost"
+            ));
+        }
+    }
+    for status in statuses.iter_mut().filter(|status| status.error.is_none()) {
+        let in_source = || status.partitions.iter().filter(|partition| partition.source_end_offset.is_some());
+        let lags_ms: Option<Vec<i64>> = in_source().map(|partition| partition.lag_ms).collect();
+        status.lag_ms = lags_ms.and_then(|all| all.into_iter().max());
+        status.lag = in_source().filter_map(|partition| partition.lag).reduce(i64::saturating_add);
+    }
+}
+
+pub(super) fn cell(number: Option<i64>) -> String {
+    number.map(|number| number.to_string()).unwrap_or_default()
+}
+
+fn topic_table(statuses: &[TopicStatus]) -> Table {
+    let mut table = Table::new(["TOPIC", "STATE", ">PARTITIONS", ">LAG", ">BEHIND", "SOURCE"]);
+    for status in statuses {
+        table.row([
+            status.topic.clone(),
+            status.state.to_owned(),
+            status.partitions.len().to_string(),
+            cell(status.lag),
+            status.lag_ms.map(lag_text).unwrap_or_default(),
+            status.source_cluster_id.clone(),
+        ]);
+    }
+    table
+}
+
+fn partition_table(statuses: &[TopicStatus]) -> Table {
+    let mut table = Table::new([
+        "TOPIC",
+        ">PARTITION",
+        "STATE",
+        ">END",
+        ">SOURCE-END",
+        ">LAG",
+        ">BEHIND",
+        ">PROMOTED-AT",
+    ]);
+    for status in statuses {
+        for one in &status.partitions {
+            table.row([
+                status.topic.clone(),
+                one.partition.to_string(),
+                status.state.to_owned(),
+                cell(one.end_offset),
+                cell(one.source_end_offset),
+                cell(one.lag),
+                one.lag_ms.map(lag_text).unwrap_or_default(),
+                cell(one.promoted_at_offset),
+            ]);
+        }
+    }
+    table
+}

@@ -1,0 +1,295 @@
+//! The target of a mirror: a cluster that saves what it cuts, can fail back, and lets go of topics that are promoted.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::output::warn_directly;
+use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorWrite, Mirrors};
+use klamm_client::{Assignment, BrokerError, ClientError, Cluster};
+use klamm_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
+
+use super::fail_back::{Side, shared_ends};
+use super::saved::SaveDirectory;
+use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
+use crate::copier::{
+    Checkpoint, Cut, CutCause, Description, Fault, Omission, Position, Prepared, Run, Target, Topic,
+};
+
+pub(super) struct MirrorTarget {
+    inner: ClusterTarget,
+    cluster: Cluster,
+    mirrors: Mirrors,
+    saved: Option<SaveDirectory>,
+    /// The source, until the topics have been failed back. Those that are promoted later stay promoted.
+    fail_back: Option<Cluster>,
+    /// The offsets at which the partitions of demoted topics still have to be cut.
+    uncut: BTreeMap<TopicPartition, i64>,
+}
+
+fn is_promoted(topic: &MirrorTopic) -> bool {
+    matches!(topic.state, MirrorState::Stopping | MirrorState::Promoted)
+}
+
+impl MirrorTarget {
+    pub(super) async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
+        let (inner, mirrors) =
+            (ClusterTarget::new(cluster.clone(), options).await?, Mirrors::new(cluster.clone()));
+        Ok(Self { inner, cluster, mirrors, saved: None, fail_back: None, uncut: BTreeMap::new() })
+    }
+
+    pub(super) fn save_to(&mut self, directory: PathBuf) {
+        self.saved = Some(SaveDirectory::new(directory, self.cluster.clock().now_ms()));
+    }
+
+    pub(super) fn fail_back_from(&mut self, source: Cluster) {
+        self.fail_back = Some(source);
+    }
+
+    async fn prepare_topics(&mut self, description: &Description) -> anyhow::Result<Prepared> {
+        if let Some(source) = self.fail_back.clone() {
+            self.demote(&source, description).await?;
+            self.fail_back = None;
+        }
+        let mut prepared = self.inner.prepare(description).await?;
+        let present = describe(&self.mirrors, prepared.refused.iter().map(|(name, _)| name)).await?;
+        for (name, fault) in std::mem::take(&mut prepared.refused) {
+            let Some((topic, present)) = description.topic(name.as_str()).zip(present.get(name.as_str()))
+            else {
+                prepared.refused.push((name, fault));
+                continue;
+            };
+            let source = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
+            if is_promoted(present) && is_copy_of(present, &source) {
+                prepared.promoted.push(name);
+            } else if topic.id == Some(present.id) && !present.state.is_read_only() {
+                let why = "the target has this topic as an ordinary one; if the source is its promoted mirror, \
+                           '--fail-back' reverses the mirror";
+                prepared.refused.push((name, Fault::Permanent(why.to_owned())));
+            } else {
+                prepared.refused.push((name, fault));
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// Makes mirrors of the target's writable topics that share their past with the source's. If the process is killed
+    /// before it cuts them, the next one finds that they have diverged.
+    async fn demote(&mut self, source: &Cluster, description: &Description) -> Result<(), ClientError> {
+        let names = || description.topics.iter().map(|topic| &topic.name);
+        let in_target = describe(&self.mirrors, names()).await?;
+        let of_source = Mirrors::new(source.clone());
+        let in_source = match of_source.obstacle().await? {
+            None => describe(&of_source, names()).await?,
+            Some(_) => BTreeMap::new(),
+        };
+        let target_id = self.cluster.latest().cluster_id.clone().unwrap_or_default();
+        for topic in &description.topics {
+            let Some(present) = in_target.get(topic.name.as_str()).filter(|it| !it.state.is_read_only())
+            else {
+                continue;
+            };
+            let origin = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
+            let ends = shared_ends(
+                Side { cluster_id: &origin.cluster_id, topic: in_source.get(topic.name.as_str()) },
+                Side { cluster_id: &target_id, topic: Some(present) },
+            );
+            let Some(ends) = ends.filter(|_| topic.id == Some(present.id) || is_copy_of(present, &origin))
+            else {
+                continue;
+            };
+            let partitions = (0..).map(|number| TopicPartition::new(topic.name.clone(), number));
+            self.uncut.extend(partitions.zip(ends));
+            self.mirrors.demote((&present.name, present.id), MirrorState::Mirror, &origin).await?;
+            self.cut_extra_partitions(topic, present.id).await;
+        }
+        Ok(())
+    }
+
+    /// The copier never asks for the positions of partitions that the source does not have.
+    async fn cut_extra_partitions(&mut self, topic: &Topic, id: Uuid) {
+        let first = TopicPartition::new(
+            topic.name.clone(),
+            i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        );
+        let extra = self.uncut.range(first..=TopicPartition::new(topic.name.clone(), i32::MAX));
+        for (partition, offset) in extra {
+            if let Err(fault) = self.save_and_cut(partition, id, *offset).await {
+                warn_directly(format_args!(
+                    "{partition} is not in the source, and keeps its records: {fault}"
+                ));
+            }
+        }
+    }
+
+    async fn find_positions(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> anyhow::Result<Vec<Result<Position, Fault>>> {
+        let mut faults = BTreeMap::new();
+        for partition in partitions {
+            let Some(&offset) = self.uncut.get(partition) else { continue };
+            match self.save_and_cut(partition, self.inner.id_of(&partition.topic), offset).await {
+                Ok(()) => drop(self.uncut.remove(partition)),
+                Err(fault) => drop(faults.insert(partition, fault)),
+            }
+        }
+        let positions = self.inner.positions(partitions).await?.into_iter().zip(partitions);
+        let mut positions: Vec<_> =
+            positions.map(|(found, it)| faults.remove(it).map_or(found, Err)).collect();
+        self.excuse_promoted(partitions.iter(), &mut positions).await?;
+        Ok(positions)
+    }
+
+    /// A promotion makes writes fail. The partitions then wait for the next round, which leaves their topics out.
+    async fn excuse_promoted<T>(
+        &self,
+        partitions: impl Iterator<Item = &TopicPartition>,
+        outcomes: &mut [Result<T, Fault>],
+    ) -> Result<(), ClientError> {
+        let failed =
+            partitions.zip(outcomes).filter(|(_, outcome)| matches!(outcome, Err(Fault::Permanent(_))));
+        let failed: Vec<_> = failed.collect();
+        let names: BTreeSet<&TopicName> = failed.iter().map(|(partition, _)| &partition.topic).collect();
+        let present = describe(&self.mirrors, names.into_iter()).await?;
+        for (partition, outcome) in failed {
+            if present.get(partition.topic.as_str()).is_some_and(is_promoted) {
+                *outcome = Err(Fault::Transient("the topic has been promoted".to_owned()));
+            }
+        }
+        Ok(())
+    }
+
+    async fn cut_diverged(&mut self, cut: &Cut) -> Result<(), Fault> {
+        let offset = match cut.leader_epoch {
+            Some(epoch) => {
+                self.epoch_end(&cut.partition, epoch).await?.map_or(cut.offset, |end| end.min(cut.offset))
+            }
+            None => cut.offset,
+        };
+        self.save(&cut.partition, self.inner.id_of(&cut.partition.topic), offset).await?;
+        self.inner.cut(&Cut { offset, ..cut.clone() }).await
+    }
+
+    /// Where the target's epochs up to `leader_epoch` end, if later ones follow.
+    async fn epoch_end(
+        &self,
+        partition: &TopicPartition,
+        leader_epoch: i32,
+    ) -> Result<Option<i64>, ClientError> {
+        let asked =
+            OffsetForLeaderPartition { partition: partition.partition, leader_epoch, ..Default::default() };
+        let topic = OffsetForLeaderTopic {
+            topic: partition.topic.as_str().into(),
+            partitions: vec![asked],
+            ..Default::default()
+        };
+        let request =
+            OffsetForLeaderEpochRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
+        let response = self.cluster.to_leader(partition, &request).await?;
+        let Some(found) = response.topics.iter().flat_map(|topic| &topic.partitions).next() else {
+            return Ok(None);
+        };
+        BrokerError::check(found.error_code, || "the target".to_owned(), None)?;
+        Ok(Some(found.end_offset).filter(|&end| end >= 0))
+    }
+
+    async fn save_and_cut(&self, partition: &TopicPartition, id: Uuid, offset: i64) -> Result<(), Fault> {
+        if self.save(partition, id, offset).await? {
+            self.mirrors.cut(partition, id, Offset(offset)).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the log ends after `offset`.
+    async fn save(&self, partition: &TopicPartition, topic_id: Uuid, offset: i64) -> Result<bool, Fault> {
+        // The leader answers once it refuses producers, and has committed all that it holds.
+        let log = self
+            .mirrors
+            .write(vec![MirrorWrite::nothing(partition.clone(), topic_id)])
+            .await
+            .pop()
+            .transpose()?;
+        let Some((log, saved)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
+            return Ok(false);
+        };
+        let (start, end) = (offset.max(log.start.0), log.end.0);
+        let assignment =
+            Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
+        match saved.save(&self.cluster, assignment).await {
+            Ok(Some(directory)) => warn_directly(format_args!(
+                "{partition}: offsets {start} to {} are saved before they are cut; 'klamm consume {} -d {}' reads them",
+                end - 1,
+                partition.topic,
+                directory.display()
+            )),
+            Ok(None) => {}
+            Err(error) => return Err(Fault::Permanent(format!("nothing is cut: {}", in_one_line(&error)))),
+        }
+        Ok(true)
+    }
+
+    /// A promotion has copied newer group offsets than those of a round that began before it.
+    async fn commit_unpromoted(&mut self, checkpoint: &Checkpoint) -> anyhow::Result<Vec<Omission>> {
+        let present =
+            describe(&self.mirrors, checkpoint.description.topics.iter().map(|topic| &topic.name)).await?;
+        let is_mirror =
+            |name: &TopicName| present.get(name.as_str()).is_some_and(|topic| !is_promoted(topic));
+        let mut checkpoint = checkpoint.clone();
+        checkpoint.description.topics.retain(|topic| is_mirror(&topic.name));
+        for group in &mut checkpoint.description.groups {
+            group.offsets.retain(|offset| is_mirror(&offset.topic));
+        }
+        self.inner.commit(&checkpoint).await
+    }
+}
+
+async fn describe(
+    mirrors: &Mirrors,
+    names: impl Iterator<Item = &TopicName>,
+) -> Result<BTreeMap<String, MirrorTopic>, ClientError> {
+    let names: Vec<&str> = names.map(TopicName::as_str).collect();
+    let topics = if names.is_empty() { Vec::new() } else { mirrors.describe(Some(&names)).await? };
+    Ok(topics.into_iter().map(|topic| (topic.name.clone(), topic)).collect())
+}
+
+impl Target for MirrorTarget {
+    fn prepare<'a>(&'a mut self, description: &'a Description) -> Boxed<'a, anyhow::Result<Prepared>> {
+        Box::pin(self.prepare_topics(description))
+    }
+
+    fn positions<'a>(
+        &'a mut self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, anyhow::Result<Vec<Result<Position, Fault>>>> {
+        Box::pin(self.find_positions(partitions))
+    }
+
+    fn write<'a>(&'a mut self, runs: &'a [Run]) -> Boxed<'a, anyhow::Result<Vec<Result<(), Fault>>>> {
+        Box::pin(async move {
+            let mut outcomes = self.inner.write(runs).await?;
+            let partitions: Vec<&TopicPartition> = runs.iter().map(|run| &run.partition).collect();
+            self.excuse_promoted(partitions.into_iter(), &mut outcomes).await?;
+            Ok(outcomes)
+        })
+    }
+
+    fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), Fault>> {
+        match cut.cause {
+            CutCause::Diverged => Box::pin(self.cut_diverged(cut)),
+            // The source still has every record that is to be kept.
+            CutCause::MissedTombstones => self.inner.cut(cut),
+        }
+    }
+
+    fn start_anew<'a>(&'a mut self, topic: &'a TopicName) -> Boxed<'a, Result<(), Fault>> {
+        self.inner.start_anew(topic)
+    }
+
+    fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint) -> Boxed<'a, anyhow::Result<Vec<Omission>>> {
+        Box::pin(self.commit_unpromoted(checkpoint))
+    }
+}

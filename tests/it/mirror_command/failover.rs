@@ -1,0 +1,94 @@
+//! Promotions, and failing back.
+
+use super::*;
+
+#[test]
+fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a b c");
+    Following::start(&source, &target).stop(Signal::SIGKILL);
+    produce(&source, "t", "d");
+    ask(&source, "groups reset g t --to 4 --execute").well();
+    assert_eq!(mirror(&source, &target, "promote --json").json()[0]["lag"], 1);
+    assert!(ask(&target, "mirror promote --execute").failed(2).contains("--force"));
+    assert_eq!(mirror(&source, &target, "promote --execute --json").json()[0]["lag"], 0);
+    assert_eq!(committed(&target, "g"), "t-0=4");
+    // Both clusters give their first producer the same ID, and this one sends the same sequence numbers.
+    produce(&target, "t", "e f g");
+    assert_eq!(records(&target, "t"), "0=a 1=b 2=c 3=d 4=e 5=f 6=g");
+    mirror(&source, &target, "promote --execute").well();
+
+    produce(&source, "u", "a");
+    let mut command = mirror_command(&source, &target, "run u --interval 200ms");
+    let following = Following(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
+    eventually("u is copied", || records(&target, "u") == "0=a");
+    mirror(&source, &target, "promote u --execute").well();
+    produce(&source, "u", "late");
+    let said = following.wait();
+    assert!(said.code == Some(0) && said.err.contains("topic u has been promoted"), "{said:?}");
+    assert_eq!(records(&target, "u"), "0=a");
+}
+
+#[test]
+fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a");
+    let mut open = producer(&source, "t --transactional-id x", "open\n");
+    eventually("the transaction is open", || records(&source, "t --uncommitted") == "0=a 1=open");
+    mirror(&source, &target, "run --once").well();
+    let complaint = mirror(&source, &target, "promote --wait 0s --execute").failed(4);
+    assert!(complaint.contains("open transaction in t-0 from offset 1"), "{complaint}");
+    try_produce(&target, "t", "no").unwrap_err();
+    open.kill().unwrap();
+    open.wait().unwrap();
+    drop(source);
+
+    let promoted = &ask(&target, "mirror promote --force --execute --json").json()[0];
+    assert_eq!(
+        (&promoted["state"], &promoted["transactions"][0]["first_offset"]),
+        (&"promoted".into(), &1.into())
+    );
+    produce(&target, "t --transactional-id x", "b");
+    assert_eq!(records(&target, "t"), "0=a 3=b");
+}
+
+#[test]
+fn failing_back_saves_what_only_the_old_source_has() {
+    let (main, standby) = (broker(), broker());
+    produce(&main, "t", "a");
+    mirror(&main, &standby, "run --once").well();
+    produce(&main, "t --transactional-id x", "stranded");
+    try_produce(&main, "t --transactional-id x --json", "{\"value\":\"aborted\"} no").unwrap_err();
+    ask(&standby, "mirror promote --force --execute").well();
+    produce(&standby, "t", "b c");
+    ask(&standby, "groups reset g t --to 2 --execute").well();
+
+    assert!(mirror(&standby, &main, "run --once").failed(1).contains("--fail-back"));
+    let folder = tempfile::tempdir().unwrap();
+    let fail_back = format!("run --once --fail-back --save-to {}", folder.path().display());
+    mirror(&standby, &main, &fail_back).well();
+    assert_eq!(records(&main, "t"), "0=a 1=b 2=c");
+    assert_eq!(committed(&main, "g"), "t-0=2");
+    try_produce(&main, "t", "no").unwrap_err();
+    mirror(&standby, &main, &fail_back).well();
+    assert_eq!(saved(folder.path(), "t"), "1=stranded");
+
+    // The roles are swapped once more, and nothing has to be cut.
+    mirror(&standby, &main, "promote --execute").well();
+    produce(&main, "t", "d");
+    mirror(&main, &standby, &fail_back).well();
+    assert_eq!(records(&standby, "t"), "0=a 1=b 2=c 3=d");
+    assert_eq!(saved(folder.path(), "t"), "1=stranded");
+}
+
+#[test]
+fn failing_back_leaves_a_topic_alone_that_was_never_mirrored() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a");
+    produce(&target, "t", "own");
+    let folder = tempfile::tempdir().unwrap();
+    mirror(&source, &target, &format!("run --once --fail-back --save-to {}", folder.path().display()))
+        .failed(1);
+    produce(&target, "t", "more");
+    assert_eq!(records(&target, "t"), "0=own 1=more");
+}
