@@ -52,7 +52,7 @@ impl SaveDirectory {
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
-                    written(self.append(&folder, &mut segment, &fetched.batches))?
+                    written(self.append(&folder, &mut segment, &fetched.batches))?;
                 }
                 ConsumerEvent::Failed(_, error) => bail!("cannot read the target: {error}"),
                 _ => {}

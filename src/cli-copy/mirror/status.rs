@@ -147,7 +147,7 @@ pub(super) async fn statuses(
         match metadata.topics.get(name.as_str()) {
             _ if topic.state != MirrorState::Mirror => {}
             None => {
-                status.error = Some("the source does not have it, or hides it from this client".to_owned())
+                status.error = Some("the source does not have it, or hides it from this client".to_owned());
             }
             Some(found) if !id.is_zero() && found.id != id => {
                 status.error =
