@@ -26,7 +26,7 @@ use klamm_cli_admin::{
 use klamm_cli_base::directory;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_cli_copy::{backup, restore};
+use klamm_cli_copy::{backup, mirror, restore};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, get, pipe, produce, tail, work};
@@ -75,6 +75,7 @@ enum Command {
     Backup(Box<backup::Args>),
     Audit(audit::Args),
     Restore(Box<restore::Args>),
+    Mirror(Box<mirror::Args>),
     Topics(topics::Args),
     Configs(configs::Args),
     Quotas(quotas::Args),
@@ -111,6 +112,7 @@ impl Command {
             Self::Backup(args) => backup::run(&args, output),
             Self::Audit(args) => audit::run(&args, output),
             Self::Restore(args) => restore::run(&args, output),
+            Self::Mirror(args) => mirror::run(&args, output),
             Self::Topics(args) => topics::run(args, output),
             Self::Configs(args) => configs::run(args, output),
             Self::Quotas(args) => quotas::run(args, output),
@@ -147,6 +149,7 @@ const NEED_A_CLUSTER: &[&[&str]] = &[
     &["cluster"],
     &["log-dirs", "move"],
     &["metrics"],
+    &["mirror"],
     &["reassign"],
     &["restore"],
     &["top"],

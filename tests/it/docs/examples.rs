@@ -41,6 +41,7 @@ pages! {
     inspecting: "docs/inspecting.md",
     install: "docs/install.md",
     log_directories: "docs/log-directories.md",
+    mirror: "docs/mirror.md",
     monitoring: "docs/monitoring.md",
     producing: "docs/producing.md",
     queues: "docs/queues.md",
