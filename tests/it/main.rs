@@ -54,6 +54,7 @@ mod message_tables;
 mod metadata_records;
 mod metrics;
 mod mirror_command;
+mod mirror_topics;
 mod moves;
 mod older_clients;
 mod oracle;
