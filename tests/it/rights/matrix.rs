@@ -14,6 +14,7 @@ use klamm_protocol::messages::add_partitions_to_txn_request::{
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
 use klamm_protocol::messages::alter_client_quotas_request as quotas;
 use klamm_protocol::messages::alter_configs_request as alter;
+use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest as AlterMirror;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_replica_log_dirs_request as replica_dirs;
 use klamm_protocol::messages::alter_share_group_offsets_request::AlterShareGroupOffsetsRequest;
@@ -36,6 +37,7 @@ use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuot
 use klamm_protocol::messages::describe_configs_request as described;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_producers_request as producers;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use klamm_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequest;
@@ -76,8 +78,12 @@ use klamm_protocol::messages::txn_offset_commit_request as txn;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
+use klamm_protocol::messages::write_mirror_records_request::{
+    MirrorPartitionData, WriteMirrorRecordsRequest,
+};
 use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupStateRequest as WriteState;
 use klamm_protocol::messages::write_txn_markers_request as markers;
+use klamm_protocol::mirror::MirrorAction;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_security::authorization::Operation::{
     self, All, Alter, AlterConfigs, ClusterAction, Create, CreateTokens, Delete, Describe, DescribeConfigs,
@@ -91,6 +97,8 @@ use crate::harness::{Client, batch, name_of, produce_request};
 use crate::share_groups;
 
 const CLUSTER: &str = "kafka-cluster";
+/// The ID of the mirror topic `m`.
+const COPY: Uuid = Uuid([8; 16]);
 
 /// Served to everybody; what they leave out is tested by itself.
 const OPEN: &[ApiKey] = &[
@@ -367,6 +375,20 @@ fn rows() -> Vec<Row> {
         AddRaftVoterRequest 0 "" {} => |it| it.error_code, [(Cluster, CLUSTER, Alter)];
         RemoveRaftVoterRequest 0 "" {} => |it| it.error_code, [(Cluster, CLUSTER, Alter)];
         UnregisterControllerRequest 0 "" { controller_id: 99, } => |it| it.error_code, [(Cluster, CLUSTER, Alter)];
+        AlterMirror 0 "create" { action: MirrorAction::Create as i8, name: "n".into(), state: 1, validate_only: true, }
+            => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write), (Topic, "n", Create)];
+        AlterMirror 0 "demote" { action: MirrorAction::Demote as i8, name: "n".into(), state: 1, validate_only: true, }
+            => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write), (Topic, "n", Delete)];
+        AlterMirror 0 "cut" { action: MirrorAction::Cut as i8, name: "n".into(), state: 1, validate_only: true, }
+            => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write), (Topic, "n", Delete)];
+        AlterMirror 0 "stop" { action: MirrorAction::Stop as i8, name: "n".into(), state: 1, validate_only: true, }
+            => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write)];
+        AlterMirror 0 "promote" { action: MirrorAction::Promote as i8, name: "n".into(), state: 1, validate_only: true, }
+            => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write)];
+        AlterMirror 0 "raise" { action: MirrorAction::Raise as i8, } => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction)];
+        DescribeMirrorTopicsRequest 0 "" { names: Some(vec!["m".into()]), } => |it| it.topics[0].error_code, [(Topic, "m", Describe)];
+        WriteMirrorRecordsRequest 0 "" { partitions: vec![MirrorPartitionData { topic_id: COPY, ..Default::default() }], }
+            => |it| it.partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "m", Write)];
     }
 }
 
@@ -438,12 +460,13 @@ async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others
     let mut root = connect(&broker, "root");
     root.create_topic("t", 1, &[]).await;
     root.create_topic("doomed", 1, &[]).await;
+    root.ask(0, &AlterMirror { name: "m".into(), topic_id: COPY, state: 1, ..Default::default() }).await;
     find(&mut root, 0, "g").await;
     find(&mut root, 1, "x").await;
     root.ask(0, &share_groups::alter("s", "t", &[0])).await;
     let rows = rows();
     let versions = ApiVersionsRequest {
-        client_software_name: "test".into(),
+        client_software_name: "klamm".into(),
         client_software_version: "1".into(),
         ..Default::default()
     };
