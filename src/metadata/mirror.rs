@@ -86,11 +86,10 @@ impl Topic {
         self.mirror().map_or(MirrorState::Ordinary, Mirror::state)
     }
 
-    /// Whether both are one topic. A copy can have the ID of a topic that was deleted.
+    /// Whether this is a copy that was created after `image`. A topic with its ID there has been deleted since.
     #[must_use]
-    pub fn is_same(&self, other: &Self) -> bool {
-        let created_at = |topic: &Self| topic.mirror().map_or(-1, |mirror| mirror.created_at);
-        self.id == other.id && created_at(self) == created_at(other)
+    pub fn is_newer_than(&self, image: &Image) -> bool {
+        self.mirror().is_some_and(|mirror| mirror.created_at >= image.end_offset().0)
     }
 }
 

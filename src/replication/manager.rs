@@ -283,14 +283,16 @@ impl Partitions {
     pub fn apply(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
         self.context.follow(&image, &config);
         let Some(before) = self.last.lock().take() else { return self.finish(image, config) };
-        let is_gone = |topic: &TopicImage| image.topic_by_id(topic.id).is_none_or(|now| !now.is_same(topic));
+        let is_gone = |topic: &TopicImage| {
+            image.topic_by_id(topic.id).is_none_or(|now| now.is_newer_than(&before.image))
+        };
         for gone in before.image.topics().iter().filter(|topic| is_gone(topic)) {
             self.delete(gone);
         }
         let all_settings_changed = !Arc::ptr_eq(&before.config, &config);
         let shares_settings = image.shares_configs_with(&before.image);
         for topic in image.topics().iter() {
-            let known = before.image.topic_by_id(topic.id).filter(|known| known.is_same(topic));
+            let known = before.image.topic_by_id(topic.id).filter(|_| !topic.is_newer_than(&before.image));
             if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
                 self.follow(&image, &config, topic);
             }

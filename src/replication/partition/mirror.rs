@@ -216,16 +216,23 @@ fn apply_cuts(log: &mut Log, mirror: &Mirror, epoch: LeaderEpoch, now_ms: i64) -
     else {
         return Ok(());
     };
-    // A replica that Kafka created after the promotion has no checkpoint.
-    let is_promoted =
-        |latest: LeaderEpoch| mirror.stop_epoch >= 0 && (mirror.stop_epoch..=epoch.0).contains(&latest.0);
-    if known == MirrorCheckpoint::NONE && log.leader_epochs().latest().is_some_and(is_promoted) {
+    if known == MirrorCheckpoint::NONE && has_reached_promotion(log, mirror, epoch) {
         return log.apply_cut(id, log.log_end_offset(), now_ms);
     }
     if Offset(offset) < log.log_end_offset() {
         tracing::info!(partition = %log.partition(), offset, end = %log.log_end_offset(), "cutting the copy");
     }
     log.apply_cut(id, Offset(offset), now_ms)
+}
+
+/// A replica that Kafka created after the promotion has no checkpoint, but has missed no cut.
+fn has_reached_promotion(log: &Log, mirror: &Mirror, epoch: LeaderEpoch) -> bool {
+    let latest = log.leader_epochs().latest().map(|latest| latest.0);
+    mirror.promotion().is_some_and(|promotion| {
+        let ends_there = log.log_end_offset().0 == promotion.offset;
+        latest.is_some_and(|latest| (promotion.leader_epoch..=epoch.0).contains(&latest))
+            || (ends_there && latest.is_none_or(|latest| latest == promotion.mirrored_epoch))
+    })
 }
 
 fn apply_promotion(log: &mut Log, mirror: &Mirror, is_leader: bool, now_ms: i64) -> Result<(), StorageError> {

@@ -97,6 +97,21 @@ async fn an_ordinary_topic_fails_back_and_is_promoted_again() {
 }
 
 #[tokio::test]
+async fn a_promoted_replica_without_a_checkpoint_keeps_its_records() {
+    let mut broker = TestBroker::start().await;
+    let copy = Copy::create_on(&broker, &[]).await;
+    copy.write(0, &[stored(0, 0, &["a"])]).await;
+    copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
+    for count in 1..=2 {
+        broker.stop().await;
+        std::fs::remove_file(broker.dir().join("copy-0/mirror-checkpoint")).unwrap();
+        broker.restart_stopped().await;
+        assert_eq!(broker.connect().read_all(TOPIC, 0).await.len(), count);
+        broker.connect().produce(TOPIC, 0, stored(0, 0, &["new"])).await;
+    }
+}
+
+#[tokio::test]
 async fn a_copy_that_has_moved_to_another_log_directory_does_not_repeat_its_cut() {
     let mut broker = TestBroker::with(2, &[]).await;
     let copy = Copy::create_on(&broker, &[]).await;

@@ -80,7 +80,7 @@ async fn a_write_that_is_corrupt_or_not_at_the_log_end_appends_nothing() {
     let mut broker = TestBroker::start().await;
     let copy = Copy::create_on(&broker, &[("cleanup.policy", "compact")]).await;
     let (first, second) = (stored(0, 0, &["a"]), stored(7, 0, &["b"]));
-    assert_eq!(copy.write(0, &[first.clone()]).await, 1);
+    assert_eq!(copy.write(0, std::slice::from_ref(&first)).await, 1);
     let mut flipped = second.to_vec();
     *flipped.last_mut().unwrap() ^= 1;
     let cases = [
