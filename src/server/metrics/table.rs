@@ -5,6 +5,7 @@
 //! partition is reported by its leader, a group by its coordinator, and the cluster by one broker.
 
 use klamm_controller::quorum::RoleName;
+use klamm_coordinator::GroupType;
 use klamm_coordinator::share::ShareKey;
 use klamm_observe::exporter;
 use klamm_observe::exposition::{Exposition, Kind, Metric, Samples};
@@ -198,6 +199,19 @@ static ROWS: &[Row] = &[
         }
     }),
     broker(exporter::GROUP_MEMBERS, |it, out| it.groups.iter().for_each(|group| out.add([&group.id], group.members))),
+    broker(metric("kafka_server_group_coordinator_metrics_group_count", Kind::Gauge, &["protocol"],
+        "Groups that this broker coordinates, by type."), |it, out| {
+        for wanted in [GroupType::Classic, GroupType::Consumer, GroupType::Share, GroupType::Streams] {
+            out.add([wanted.name()], it.groups.iter().filter(|group| group.group_type == wanted).count());
+        }
+    }),
+    broker(metric("kafka_server_group_coordinator_metrics_streams_group_count", Kind::Gauge, &["state"],
+        "Streams groups that this broker coordinates, by state."), |it, out| {
+        let streams = it.groups.iter().filter(|group| group.group_type == GroupType::Streams);
+        for state in ["Empty", "NotReady", "Assigning", "Reconciling", "Stable"] {
+            out.add([state], streams.clone().filter(|group| group.state == state).count());
+        }
+    }),
 
     // Traffic
     broker(of_topic("kafka_server_brokertopicmetrics_messagesin_total",
