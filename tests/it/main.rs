@@ -88,6 +88,7 @@ mod shared_directory;
 mod simulation;
 mod snapshots;
 mod storage;
+mod streams_groups;
 mod supervised_registry;
 mod tidy;
 mod tls;

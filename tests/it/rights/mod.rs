@@ -6,6 +6,7 @@ mod envelopes;
 mod matrix;
 mod seen;
 mod share_records;
+mod streams_groups;
 
 use bytes::Bytes;
 use klamm_config::STANDARD_AUTHORIZER;

@@ -37,6 +37,9 @@ mod tasks;
 mod topology;
 mod validation;
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, HashMap};
 
 use klamm_config::StreamsGroupSettings;

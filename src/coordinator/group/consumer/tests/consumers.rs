@@ -23,10 +23,10 @@ use super::fixture::{Fixture, GROUP};
 pub(super) type Partition = (Uuid, i32);
 
 /// xorshift: the same seed, the same run.
-pub(super) struct Random(u64);
+pub(in crate::group) struct Random(u64);
 
 impl Random {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(in crate::group) fn new(seed: u64) -> Self {
         let mut random = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         for _ in 0..8 {
             random.below(2);
@@ -34,14 +34,14 @@ impl Random {
         random
     }
 
-    pub(super) fn below(&mut self, bound: usize) -> usize {
+    pub(in crate::group) fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
         usize::try_from(self.0 >> 33).unwrap() % bound
     }
 
-    pub(super) fn one_in(&mut self, bound: usize) -> bool {
+    pub(in crate::group) fn one_in(&mut self, bound: usize) -> bool {
         self.below(bound) == 0
     }
 }

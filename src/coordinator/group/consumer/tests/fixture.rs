@@ -36,7 +36,7 @@ pub(in crate::group) struct Fixture {
     /// Responses to the requests of earlier calls.
     pub(in crate::group) late_responses: Vec<(Token, Response)>,
     pub(in crate::group) state_tasks: Vec<StateTask>,
-    pub(super) bug: Option<PlantedBug>,
+    pub(in crate::group) bug: Option<PlantedBug>,
     metadata_offset: i64,
     next_token: u64,
     next_id: u64,

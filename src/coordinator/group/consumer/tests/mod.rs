@@ -1,9 +1,10 @@
 //! Tests consumer groups through the shard: step by step, and in a simulation with client-like members.
 
 mod classic;
-mod consumers;
+pub(in crate::group) mod consumers;
 mod conversions;
 pub(in crate::group) mod fixture;
-mod planted_bugs;
+pub(in crate::group) mod planted_bugs;
 mod protocol;
+pub(in crate::group) mod seeds;
 mod simulation;

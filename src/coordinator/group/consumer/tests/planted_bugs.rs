@@ -3,16 +3,14 @@
 use std::collections::HashMap;
 
 use super::fixture::{Fixture, GROUP};
+use super::seeds::expect_found;
 use super::simulation::Run;
 use crate::Request;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
 
-/// How many seeds a mistake may take to be found.
-const SEEDS_TO_FIND: u64 = 100;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PlantedBug {
+pub(in crate::group) enum PlantedBug {
     /// A partition is assigned before its owner has revoked it.
     AssignsBeforeRevocation,
     /// A heartbeat without owned partitions is treated as having revoked all of them.
@@ -87,7 +85,6 @@ impl Fixture {
 
 #[test]
 fn the_simulation_finds_every_planted_bug() {
-    // With each bug, the assertion messages of the invariants that it breaks. Any other panic does not count.
     let planted_bugs: [(PlantedBug, &[&str]); 7] = [
         (PlantedBug::AssignsBeforeRevocation, &["is not the only assignee"]),
         (PlantedBug::AssumesRevocation, &["is owned by"]),
@@ -98,14 +95,6 @@ fn the_simulation_finds_every_planted_bug() {
         (PlantedBug::ReplaysOutOfOrder, &["replayed state differs"]),
     ];
     for (bug, invariants) in planted_bugs {
-        let is_found = |seed: &u64| {
-            let panic = std::panic::catch_unwind(|| Run::new(*seed, Some(bug)).run()).err();
-            let message = panic.and_then(|panic| panic.downcast::<String>().ok());
-            message.is_some_and(|message| invariants.iter().any(|invariant| message.contains(invariant)))
-        };
-        let found = (0..SEEDS_TO_FIND).find(is_found);
-        let seed =
-            found.unwrap_or_else(|| panic!("{bug:?} broke none of {invariants:?} in {SEEDS_TO_FIND} seeds"));
-        println!("{bug:?} was found by seed {seed}");
+        expect_found(bug, invariants, |seed| Run::new(seed, Some(bug)).run());
     }
 }

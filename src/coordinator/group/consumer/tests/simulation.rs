@@ -17,11 +17,10 @@ use super::classic::Classic;
 use super::consumers::{Consumer, PATTERNS, Partition, Random, Subscription, reads};
 use super::fixture::{Fixture, GROUP, recorded};
 use super::planted_bugs::PlantedBug;
+use super::seeds::for_each_seed;
 use crate::group::Group;
 use crate::{Request, Response};
 
-/// Runs of one `cargo test`.
-const SEEDS: u64 = 60;
 const STEPS: usize = 120;
 const TOPICS: [&str; 4] = ["a-1", "a-2", "b-1", "c"];
 
@@ -39,15 +38,7 @@ pub(super) struct Run {
 
 #[test]
 fn members_converge_and_no_partition_has_two_owners() {
-    let seeds = std::env::var("KLAMM_SIMULATION_SEEDS").ok().and_then(|seeds| seeds.parse().ok());
-    let first: u64 =
-        std::env::var("KLAMM_SIMULATION_FIRST").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds.unwrap_or(SEEDS) {
-        let outcome = std::panic::catch_unwind(|| Run::new(seed, None).run());
-        if outcome.is_err() {
-            panic!("seed {seed}: KLAMM_SIMULATION_FIRST={seed} KLAMM_SIMULATION_SEEDS=1 repeats it");
-        }
-    }
+    for_each_seed(|seed| Run::new(seed, None).run());
 }
 
 impl Run {
