@@ -1,6 +1,6 @@
 // A Kafka Streams application that counts exactly once: words, repartitioned by word, counted in a store with a changelog.
 //
-//   CountWords BOOTSTRAP STATE_FOLDER TRANSACTION_TIMEOUT_MS
+//   CountWords BOOTSTRAP STATE_FOLDER TRANSACTION_TIMEOUT_MS [KEY=VALUE…]
 //
 // Reads the topic `words` and writes `counts`: key word, value how often it came so far. Without a cache each word that is
 // read makes one record, so that a word's counts are 1, 2, 3 … and show anything that is lost or counted twice.
@@ -29,6 +29,10 @@ public class CountWords {
         settings.put("consumer.session.timeout.ms", 3000);
         settings.put("consumer.heartbeat.interval.ms", 500);
         settings.put("producer.transaction.timeout.ms", args[2]);
+        for (int at = 3; at < args.length; at++) {
+            String[] setting = args[at].split("=", 2);
+            settings.put(setting[0], setting[1]);
+        }
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream("words")
