@@ -50,6 +50,7 @@ pages! {
     schemas: "docs/schemas.md",
     avro_and_json_schema: "docs/avro-and-json-schema.md",
     security: "docs/security.md",
+    streams_groups: "docs/streams-groups.md",
     tailing: "docs/tailing.md",
     tour: "docs/tour.md",
     transactions: "docs/transactions.md",
