@@ -158,7 +158,7 @@ impl Survey {
             [(unsettled.leaderless, "without a leader"), (unsettled.under_replicated, "not in sync")]
         {
             if !names.is_empty() {
-                let remedy = "start the brokers of their replicas, and run 'klamm cluster wait'";
+                let remedy = "start the brokers of their replicas, and let them catch up";
                 let found = format!("{state}: {}", some_of(names));
                 self.obstacles.push(Obstacle::new("partitions", found, remedy));
             }
@@ -240,7 +240,7 @@ pub(super) fn may_pass(error: &ClientError) -> bool {
 }
 
 fn start_it(id: i32) -> String {
-    format!("start node {id} if it is stopped, and run 'klamm cluster wait'")
+    format!("start node {id} if it is stopped, and let it catch up")
 }
 
 fn partitions(metadata: &ClusterMetadata) -> impl Iterator<Item = (&str, &PartitionMetadata)> {
