@@ -72,6 +72,7 @@ mod random_message;
 mod reading;
 mod reassign_command;
 mod released;
+mod replacing;
 mod replication;
 mod restore_command;
 mod retention;

@@ -6,6 +6,7 @@ pub mod hostile;
 mod kafka_directories;
 mod lifetime;
 mod model;
+mod old_formats;
 mod producers;
 mod shortcuts;
 mod world;

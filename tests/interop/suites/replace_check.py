@@ -1,0 +1,91 @@
+"""The commands for replacing a node, on one Apache Kafka node that a klamm broker joins."""
+
+import json
+import shutil
+
+from harness import ROOT, KafkaBroker, KlammBroker, expect, expect_in, free_ports, klamm_out, run_klamm
+
+SEGMENT = "00000000000000000000.log"
+OLD = ["magic-0", "magic-1"]
+DELAY = "klamm.delivery.delay.enable=true"
+
+
+class Pair:
+    """Node 1 is Kafka, broker and controller, with logs in the old message formats. Node 2 is a klamm broker."""
+
+    def __init__(self, world):
+        self.folder = world.folder / "replace-check"
+        self.folder.mkdir()
+        port = free_ports(2)
+        quorum = ["--quorum", f"1@127.0.0.1:{port + 1}"]
+        # Kafka 4 writes no old formats, so its directory is prepared without it.
+        topics = [word for topic in OLD for word in ("--topic", f"{topic}:1:1,retention.ms=-1")]
+        first = KlammBroker(self.folder / "1", "--node", "1", *quorum, *topics, port=port)
+        first.kill()
+        for topic in OLD:
+            shutil.copy(ROOT / f"testdata/kafka/old-magic/{topic}-0" / SEGMENT, self.folder / f"1/{topic}-0")
+        self.kafka = KafkaBroker(self.folder, "--standalone", "--adopt", port=port)
+        world.running.append(self.kafka)
+        cluster = klamm_out("cluster", "id", "-b", self.kafka.bootstrap).decode().strip()
+        self.klamm = KlammBroker(self.folder / "2", "--node", "2", *quorum, "--cluster-id", cluster)
+        world.running.append(self.klamm)
+        self.wait()
+
+    def wait(self):
+        klamm_out("cluster", "wait", "--timeout", "90s", "-b", self.kafka.bootstrap, seconds=120)
+
+    def ask(self, *args):
+        code, out, _ = run_klamm(*args, "--json", "-b", self.kafka.bootstrap)
+        return code, [json.loads(line) for line in out.splitlines()]
+
+
+def programs(world, pair):
+    _, nodes = pair.ask("cluster", "nodes")
+    expect("programs", [(node["node"], node["program"]) for node in nodes], [(1, "kafka"), (2, "klamm")])
+    for broker in (pair.kafka, pair.klamm):
+        features = world.tools().out("features", "--bootstrap-server", broker.bootstrap, "describe")
+        expect_in("kafka-features", "metadata.version", features)
+        expect("kafka-features shows klamm's feature", "klamm" in features, False)
+
+
+def own_keys(world, pair):
+    for args in (["topics", "create", "jobs", "--config", DELAY], ["configs", "set", f"topic:{OLD[0]}", DELAY],
+                 ["produce", "jobs", "--delay", "1h"]):
+        code, _, err = run_klamm(*args, "-b", pair.kafka.bootstrap, given="job\n")
+        expect(f"{args[0]}: exit code", code, 1)
+        expect_in(f"{args[0]} says why", "Apache Kafka runs on node 1", err.decode())
+    code, _, _ = world.tools().run("topics", "--bootstrap-server", pair.klamm.bootstrap, "--create", "--topic", "jobs", "--config", DELAY)
+    expect("kafka-topics creates the topic", code == 0, False)
+
+
+def obstacles(pair):
+    def check(*more):
+        code, findings = pair.ask("check", "--replace", pair.folder / "1.properties", *more)
+        return code, [finding["step"] for finding in findings if not finding["ok"]]
+
+    expect("with one replica and one voter", check(), (4, ["partitions", "quorum"]))
+    expect("with downtime", check("--allow-downtime"), (0, []))
+    key = "listener.name.plaintext.sasl.enabled.mechanisms"
+    klamm_out("configs", "set", "broker:1", f"{key}=PLAIN", "-b", pair.kafka.bootstrap)
+    pair.wait()
+    expect("with a dynamic setting that klamm ignores", check("--allow-downtime"), (4, ["dynamic"]))
+    klamm_out("configs", "unset", "broker:1", key, "-b", pair.kafka.bootstrap)
+
+
+def old_formats(pair):
+    plan = {"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": [1, 2]} for topic in OLD]}
+    klamm_out("reassign", "run", "-", "-b", pair.kafka.bootstrap, given=json.dumps(plan))
+    pair.wait()
+    for topic in OLD:
+        kafkas = (ROOT / f"testdata/kafka/old-magic/{topic}-0" / SEGMENT).read_bytes()
+        expect(f"klamm's copy of {topic}", (pair.folder / f"2/{topic}-0" / SEGMENT).read_bytes(), kafkas)
+
+
+def cases(world, book):
+    def pair():
+        return world.once("replace-check", lambda: Pair(world))
+
+    book.case("cluster nodes tells the programs apart, and kafka-features is unchanged", lambda: programs(world, pair()))
+    book.case("klamm's own topic keys are refused beside Kafka", lambda: own_keys(world, pair()))
+    book.case("check --replace examines a running Kafka", lambda: obstacles(pair()))
+    book.case("a klamm follower copies old message formats from Kafka", lambda: old_formats(pair()))

@@ -1,0 +1,78 @@
+//! `klamm cluster wait`.
+
+use nix::sys::signal::Signal;
+use serde_json::Value;
+
+use super::{ask, wait_until_safe};
+use crate::ports::closed_port;
+use crate::quorum_nodes::nodes::Nodes;
+use crate::serving::{Serving, klamm, run};
+
+/// What one look at the cluster waits for.
+fn waiting_for(nodes: &Nodes) -> Vec<String> {
+    let (code, objects) = ask(nodes, &["cluster", "wait", "--timeout", "0"]);
+    assert_eq!((code, &objects[0]["safe"]), (4, &Value::Bool(false)), "{objects:?}");
+    let reasons = objects[0]["waiting_for"].as_array().unwrap();
+    reasons.iter().map(|reason| reason["subject"].as_str().unwrap().to_owned()).collect()
+}
+
+#[tokio::test]
+async fn a_broker_that_is_only_listed_as_in_sync_is_waited_for() {
+    let patient = ["--set", "broker.session.timeout.ms=600000", "--set", "replica.lag.time.max.ms=600000"];
+    let mut nodes = Nodes::start_with(&patient);
+    let silent = nodes.add(4, &patient);
+    nodes.start_all();
+    assert_eq!(nodes.create(0, "orders", 2, 4).await, 0);
+    wait_until_safe(&nodes);
+    nodes.signal(silent, Signal::SIGSTOP);
+    assert!(waiting_for(&nodes).contains(&"broker 4".to_owned()));
+    let listed = nodes.metadata(0, "orders").await;
+    assert!(listed.topics[0].partitions.iter().all(|partition| partition.isr_nodes.len() == 4));
+    nodes.signal(silent, Signal::SIGCONT);
+    wait_until_safe(&nodes);
+}
+
+#[tokio::test]
+async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
+    let mut nodes = Nodes::none();
+    for (id, role) in (1..).zip(["broker,controller", "controller", "controller", "broker"]) {
+        nodes.add_by_file(id, role);
+    }
+    nodes.start_all();
+    nodes.done(&["topics", "create", "orders", "--replica-assignment", "1"], "");
+    wait_until_safe(&nodes);
+    let (_, listed) = ask(&nodes, &["cluster", "nodes"]);
+    assert!(listed.len() == 4 && listed.iter().all(|node| node["program"] == "klamm"), "{listed:?}");
+
+    let follower = if nodes.describe(0).await.leader_id == 2 { 2 } else { 1 };
+    nodes.kill(follower);
+    assert!(waiting_for(&nodes).contains(&format!("voter {}", follower + 1)));
+    nodes.start_all();
+    wait_until_safe(&nodes);
+
+    assert!(nodes.stop(3).success());
+    assert!(waiting_for(&nodes).contains(&"broker 4".to_owned()));
+    super::old_formats::reassign(&nodes, "orders", &[1, 4]).await;
+    assert!(waiting_for(&nodes).contains(&"reassignment".to_owned()));
+    nodes.start_all();
+    wait_until_safe(&nodes);
+    assert_eq!(nodes.metadata(0, "orders").await.topics[0].partitions[0].isr_nodes.len(), 2);
+}
+
+#[test]
+fn what_waiting_cannot_cure_is_a_warning() {
+    let broker = Serving::start(&["--topic", "orders"]);
+    let state = broker.ask(&["cluster", "wait", "--json"]).json().remove(0);
+    let warnings = state["warnings"].to_string();
+    assert!(
+        state["safe"] == true && warnings.contains("orders-0") && warnings.contains("majority"),
+        "{state}"
+    );
+}
+
+#[test]
+fn a_cluster_that_never_answers_is_an_error() {
+    let address = closed_port();
+    let error = run(klamm().args(["cluster", "wait", "--timeout", "0", "-b", &address])).failed(1);
+    assert!(error.contains("no broker is available"), "{error}");
+}
