@@ -8,7 +8,7 @@ use crate::copier::{Description, OmissionKind, Topic};
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> anyhow::Result<()> {
-        self.now_ms = description.time_ms;
+        let is_first_round = std::mem::replace(&mut self.now_ms, description.time_ms) == description.time_ms;
         let epochs = description.topics.iter().flat_map(|topic| &topic.leader_epochs);
         self.reserve(0, epochs.copied().max().unwrap_or(0))?;
         for topic in &description.topics {
@@ -25,7 +25,10 @@ impl Store {
         }
         for (name, copy) in catalog.topics.iter_mut().filter(|(_, copy)| copy.old_line.is_none()) {
             if copy.deleted_ms.is_none() && self.is_deleted(name, description) {
-                self.notices.push(format!("the source no longer lists topic {name}; its copy is kept"));
+                // The copier tells of a topic that vanishes between two of its rounds.
+                if is_first_round {
+                    self.notices.push(format!("topic {name} is no longer in the source; its copy is kept"));
+                }
                 copy.deleted_ms = Some(self.now_ms);
             }
         }

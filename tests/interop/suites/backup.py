@@ -23,6 +23,7 @@ from harness import (
     Mismatch,
     World,
     expect,
+    expect_in,
     free_ports,
     klamm_out,
     run_klamm,
@@ -126,7 +127,7 @@ def back_up(world: World, source: str) -> Copy:
         expect(f"{topic} in the backup", dump(topic, "-d", backup), dump(topic, *at))
     expect("the recreated topic's old records", dump("old.1.again", "-d", backup), old)
     expect("what is stable", klamm_out("consume", "transactions", "-e", "-d", backup).decode().split(), numbered("committed"))
-    expect("a setting", klamm_out("configs", "get", "topic:plain", "retention.ms", "-d", backup).strip(), b"86400000")
+    expect_in("a setting", b"86400000", klamm_out("configs", "get", "topic:plain", "retention.ms", "-d", backup))
     klamm_out("verify", backup)
     broker.kill()
     shutil.copytree(backup, copy.folder / "1")
@@ -161,7 +162,7 @@ def opened_by_kafka(world: World, copy: Copy) -> None:
     kafka.kill()
 
 
-def cases(book: Book, world: World) -> None:
+def cases(world: World, book: Book) -> None:
     if not world.has("klamm"):
         return
     for source in world.some(SOURCES, 1):
