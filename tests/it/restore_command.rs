@@ -128,6 +128,8 @@ fn other_records_or_another_partition_count_refuse_the_whole_restore() {
         assert_eq!(consume(&target, "u", "%o %s"), ["0 a"]);
         assert_eq!(described(&target, "u")["configs"], json!({"segment.ms": "99999999"}));
         restore(copy.path(), &source, way, &["t"]).failed(1);
+        let said = restore(copy.path(), &target, way, &["u", "--as", "w", "-c", "retention.ms=x"]).failed(1);
+        assert!(said.contains("topic w cannot be restored"), "{said}");
         assert!(restore(copy.path(), &target, way, &["v"]).failed(1).contains("has no topic v"));
     }
 }

@@ -49,7 +49,10 @@ impl Topics {
 
     /// Checks that the topic could be created.
     pub async fn validate(&self, topic: &Topic, source: &MirrorSource) -> Result<(), ClientError> {
-        self.mirrors.create(&self.new_topic(topic, source, Settings::new()), true).await.map(drop)
+        self.mirrors
+            .create(&self.new_topic(topic, source, self.options.settings.clone()), true)
+            .await
+            .map(drop)
     }
 
     fn new_topic(&self, topic: &Topic, source: &MirrorSource, configs: Settings) -> NewMirrorTopic {

@@ -16,7 +16,9 @@ use klamm_cli_base::denial;
 use klamm_cli_base::groups::requests::concurrently;
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
+use klamm_protocol::messages::create_topics_request::{
+    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition};
 use ledger::{Entry, Ledger, Producer};
 pub use meter::Meter;
@@ -141,17 +143,37 @@ impl ProducingTarget {
         denial::explain(error, self.cluster.options(), "read,delete", &group)
     }
 
-    /// Creates a topic without settings, of which the target may reject some.
-    pub async fn create(
+    /// Checks that the topic could be created with `settings`.
+    pub async fn validate(
         &self,
         stored: &StoredTopic,
-        replication_factor: i16,
+        replicas: i16,
+        settings: &Settings,
+    ) -> Result<(), ClientError> {
+        self.request_creation(stored, (replicas, settings), true).await
+    }
+
+    /// Creates a topic without settings, of which the target may reject some.
+    pub async fn create(&self, stored: &StoredTopic, replicas: i16) -> Result<(), ClientError> {
+        self.request_creation(stored, (replicas, &Settings::new()), false).await
+    }
+
+    async fn request_creation(
+        &self,
+        stored: &StoredTopic,
+        (replication_factor, settings): (i16, &Settings),
         validate_only: bool,
     ) -> Result<(), ClientError> {
+        let config = |(key, value): (&String, &String)| CreatableTopicConfig {
+            name: key.as_str().into(),
+            value: Some(value.as_str().into()),
+            ..Default::default()
+        };
         let topic = CreatableTopic {
             name: stored.name().as_str().into(),
             num_partitions: i32::try_from(stored.logs.len()).unwrap_or(i32::MAX),
             replication_factor,
+            configs: settings.iter().map(config).collect(),
             ..Default::default()
         };
         let timeout_ms = CREATE_TIMEOUT_MS;

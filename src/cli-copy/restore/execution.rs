@@ -230,7 +230,7 @@ impl<'a> Execution<'a> {
             async move {
                 let produced = async {
                     if step.action == Action::Create {
-                        target.create(&step.stored, step.replication_factor, false).await?;
+                        target.create(&step.stored, step.replication_factor).await?;
                     }
                     target.produce(&step.stored, (&step.inspection, &step.settings), &meter).await
                 };

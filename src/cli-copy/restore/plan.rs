@@ -124,6 +124,7 @@ impl Plan {
             cluster: cluster.clone(),
             cluster_id: self.cluster_id.clone(),
             replication: Replication::of(cluster, self.options.replication_factor).await?,
+            settings: self.options.settings.clone(),
             producing: ProducingTarget::new(cluster),
             verbatim,
         });

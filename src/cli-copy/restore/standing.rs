@@ -45,6 +45,8 @@ pub(super) struct Survey {
     pub(super) cluster_id: Option<String>,
     pub(super) present: BTreeMap<TopicName, Present>,
     pub(super) replication: Replication,
+    /// Those of `--config`.
+    pub(super) settings: Settings,
     pub(super) verbatim: Option<Topics>,
     pub(super) producing: ProducingTarget,
 }
@@ -171,7 +173,7 @@ impl Survey {
             Some(topics) => {
                 topics.validate(topic, &topics.source_of(self.cluster_id.as_deref(), topic)).await
             }
-            None => self.producing.create(&step.stored, step.replication_factor, true).await,
+            None => self.producing.validate(&step.stored, step.replication_factor, &self.settings).await,
         };
         match validated {
             Ok(()) => Ok(Ok(Action::Create)),

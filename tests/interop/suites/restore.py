@@ -29,6 +29,8 @@ def contents(broker: Any) -> dict[str, Any]:
     def of_topic(topic: str) -> Any:
         rows = map(json.loads, klamm_out("consume", topic, "-e", "--json", "-b", broker.bootstrap).splitlines())
         settings = json.loads(klamm_out("topics", "describe", topic, "--json", "-b", broker.bootstrap))["configs"]
+        # klamm does not have Kafka's settings for tests.
+        settings = {key: value for key, value in settings.items() if not key.startswith("internal.")}
         return [[row.get(field) for field in ("partition", "timestamp", "key", "value", "headers")] for row in rows], settings
     return {topic: of_topic(topic) for topic in TOPICS}
 
