@@ -352,8 +352,8 @@ def offsets(script: Script) -> None:
     script.ask("as a classic group", "DESCRIBE_GROUPS", 6, groups=[script.name])
     script.ask("as a consumer group", "CONSUMER_GROUP_DESCRIBE", 1, groupIds=[script.name])
     script.join_classic("a classic join")
-    for member in (one, two):
-        member.heartbeat("", memberEpoch=-1)
+    for leaving in (one, two):
+        leaving.heartbeat("", memberEpoch=-1)
     script.ask("a consumer joins the empty group", "CONSUMER_GROUP_HEARTBEAT", 1, groupId=script.name, memberId="c", rebalanceTimeoutMs=1,
                subscribedTopicNames=[source], topicPartitions=[])
     script.commit("an empty group takes any commit", source, 1)

@@ -1,5 +1,6 @@
 //! The response to a heartbeat: statuses, the member's tasks, and the partitions of all endpoints.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 use klamm_config::StreamsGroupSettings;
@@ -144,7 +145,8 @@ impl StreamsGroup {
     fn input_partitions(&self, tasks: &TaskList, image: &Image) -> Vec<TopicPartition> {
         let subtopology =
             self.topology.as_ref().and_then(|topology| topology.subtopologies.get(&tasks.subtopology_id));
-        let topics = subtopology.into_iter().flat_map(inputs).map(|topic| {
+        let names: BTreeSet<_> = subtopology.into_iter().flat_map(inputs).collect();
+        let topics = names.into_iter().map(|topic| {
             let count = existing_count(image, topic).unwrap_or_default();
             let partitions =
                 tasks.partitions.iter().copied().take_while(|partition| *partition < count).collect();

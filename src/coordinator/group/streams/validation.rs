@@ -20,6 +20,13 @@ use crate::group::heartbeats::{
 };
 use crate::step::Step;
 
+/// An active task that is being revoked has a partition and an epoch, and may be a standby as well.
+const TASK_BYTES_MAX: usize = 12;
+/// A subtopology's tasks are active or standby, and assigned or being revoked.
+const TASK_LISTS_MAX: usize = 4;
+/// The length prefixes and tags of such a list.
+const TASK_LIST_BYTES: usize = 16;
+
 /// A request that is valid in itself.
 pub(super) struct Heartbeat<'a> {
     pub(super) request: &'a StreamsGroupHeartbeatRequest,
@@ -129,6 +136,7 @@ impl StreamsGroup {
         };
         let is_stale = self.metadata_is_stale || self.configured.is_none();
         let configured = is_stale.then(|| ConfiguredTopology::new(topology, step.image)).transpose()?;
+        configured.iter().try_for_each(|configured| check_assignment_size(step, configured))?;
         if let Some(ready) = configured.as_ref().or(self.configured.as_ref()).filter(|it| it.is_ready()) {
             task_lists(request)
                 .into_iter()
@@ -186,6 +194,14 @@ fn check_progress(known: &Progress, heartbeat: &Heartbeat<'_>) -> Result<(), Api
         return Err(unknown_state());
     }
     Ok(())
+}
+
+/// One member may get all tasks, and its assignment is written as one record.
+fn check_assignment_size(step: &Step<'_>, configured: &ConfiguredTopology) -> Result<(), ApiError> {
+    let lists = configured.task_counts.iter().map(|(id, count)| {
+        TASK_LISTS_MAX * (id.len() + TASK_LIST_BYTES) + TASK_BYTES_MAX * count.unsigned_abs() as usize
+    });
+    check_record_size(step, "largest possible assignment", lists.sum())
 }
 
 fn check_tasks(ready: &ConfiguredTopology, ids: &TaskIds) -> Result<(), ApiError> {

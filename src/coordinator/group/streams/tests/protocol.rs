@@ -2,7 +2,7 @@
 
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::streams_group_heartbeat_request::{
-    CopartitionGroup, KeyValue, StreamsGroupHeartbeatRequest, Topology,
+    CopartitionGroup, KeyValue, StreamsGroupHeartbeatRequest, Subtopology, Topology,
 };
 
 use super::threads::{CHANGELOG, REPARTITION, SOURCE, Thread, topology};
@@ -53,10 +53,10 @@ fn a_groups_life_writes_kafkas_records_in_kafkas_order() {
     }
     fixture.pass(5_000);
     assert_eq!(written(&mut fixture), [21, 20]);
-    assert_eq!(beat(&mut fixture, &mut thread), []);
+    assert!(beat(&mut fixture, &mut thread).is_empty());
     assert_eq!((written(&mut fixture), thread.epoch), (vec![17, 21, 20, 22], 3));
     beat(&mut fixture, &mut thread);
-    assert_eq!(written(&mut fixture), []);
+    assert!(fixture.log.is_empty());
     fixture.pass(45_000);
     assert_eq!(written(&mut fixture), [-22, -21, -19, 17, 20], "its session has expired");
     fixture.send(2, Request::DeleteGroup(GROUP));
@@ -88,7 +88,13 @@ fn what_kafka_could_not_load_or_the_log_could_not_take_is_rejected_without_a_rec
             vec![CopartitionGroup { source_topics: vec![1], ..Default::default() }];
     };
     let tags = Some(vec![KeyValue::default(); 2]);
+    let too_many_tasks = |it: &mut Topology| {
+        let reads =
+            |id: i32| Subtopology { subtopology_id: id.to_string().into(), ..it.subtopologies[0].clone() };
+        it.subtopologies = (0..1000).map(reads).collect();
+    };
     let mut fixture = Fixture::new();
+    fixture.create_topic(SOURCE, 100);
     for (request, code) in [
         (with(|it| it.epoch = -1), ErrorCode::StreamsInvalidTopology),
         (with(|it| it.subtopologies[1].subtopology_id = "0".into()), ErrorCode::StreamsInvalidTopology),
@@ -96,6 +102,7 @@ fn what_kafka_could_not_load_or_the_log_could_not_take_is_rejected_without_a_rec
             with(|it| it.subtopologies[1].repartition_source_topics[0].partitions = -1),
             ErrorCode::StreamsInvalidTopology,
         ),
+        (with(too_many_tasks), ErrorCode::UnknownServerError),
         (with(beyond), ErrorCode::StreamsInvalidTopology),
         (
             with(|it| it.subtopologies[0].source_topics = vec![SOURCE.into(); 200_000]),
