@@ -21,6 +21,7 @@ use klamm_protocol::{DecodeError, ErrorCode, Records};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches, check_stored};
 use klamm_replication::{MirrorLog, Partition, PartitionError, VerbatimBatches};
 use klamm_security::authorization::Operation;
+use klamm_storage::AppendError;
 use klamm_types::{LeaderEpoch, Offset, Uuid, duration_of_ms};
 use tokio::task::spawn_blocking;
 
@@ -193,8 +194,13 @@ impl Write {
         };
         self.log = Some(appended.map_err(|error| {
             core.note_failure(&self.partition, &error);
-            let end = if let PartitionError::NotAtLogEnd { end, .. } = error { end } else { Offset::UNKNOWN };
-            Refusal(error.into(), end)
+            match error {
+                PartitionError::NotAtLogEnd { end, .. } => Refusal(error.into(), end),
+                PartitionError::Append(AppendError::UnexpectedOffset { .. }) => {
+                    Failure::new(ErrorCode::InvalidRecord, error.to_string()).into()
+                }
+                _ => error.into(),
+            }
         })?);
         Ok(())
     }

@@ -387,7 +387,7 @@ fn rows() -> Vec<Row> {
             => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "n", Write)];
         AlterMirror 0 "raise" { action: MirrorAction::Raise as i8, } => |it| it.error_code, [(Cluster, CLUSTER, ClusterAction)];
         DescribeMirrorTopicsRequest 0 "" { names: Some(vec!["m".into()]), } => |it| it.topics[0].error_code, [(Topic, "m", Describe)];
-        WriteMirrorRecordsRequest 0 "" { partitions: vec![MirrorPartitionData { topic_id: COPY, ..Default::default() }], }
+        WriteMirrorRecordsRequest 0 "" { partitions: vec![MirrorPartitionData { topic_id: COPY, records: Some(klamm_protocol::Records::Inline(Bytes::new())), ..Default::default() }], }
             => |it| it.partitions[0].error_code, [(Cluster, CLUSTER, ClusterAction), (Topic, "m", Write)];
     }
 }
