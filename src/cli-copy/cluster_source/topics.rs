@@ -34,6 +34,7 @@ const INHERITED: [&str; 8] = [
     "retention.bytes",
     "retention.ms",
 ];
+const RETENTION_MS_DEFAULT: &str = "604800000";
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
 
@@ -139,9 +140,9 @@ fn take_settings(
     let mut own = BTreeMap::new();
     for config in &result.configs {
         let (key, is_own) = (config.name.to_string(), config.config_source == FROM_TOPIC);
-        // Kafka reports `log.retention.hours` and its like only as synonyms of a default.
+        // Kafka calls a value that comes from `log.retention.hours` or `log.retention.minutes` a default.
         let from_broker = FROM_BROKER.contains(&config.config_source)
-            || config.synonyms.iter().any(|synonym| FROM_BROKER.contains(&synonym.source));
+            || (key == "retention.ms" && config.value.as_deref() != Some(RETENTION_MS_DEFAULT));
         match config.value.as_ref().map(ToString::to_string) {
             Some(value) if is_own => drop(own.insert(key, value)),
             Some(value) if from_broker && INHERITED.contains(&key.as_str()) => {

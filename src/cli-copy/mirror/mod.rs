@@ -14,8 +14,8 @@ use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorTopic, Mirrors};
+use klamm_client::{ClientOptions, Cluster};
 use klamm_types::TopicName;
 
 use crate::copier::Selection;
@@ -78,7 +78,15 @@ impl Clusters {
     }
 
     async fn target(&self, output: &mut Output) -> anyhow::Result<Cluster> {
-        let cluster = self.target.cluster(output).await?;
+        self.target_with(output, |_| ()).await
+    }
+
+    async fn target_with(
+        &self,
+        output: &mut Output,
+        adjust: impl FnOnce(&mut ClientOptions),
+    ) -> anyhow::Result<Cluster> {
+        let cluster = self.target.cluster_with(output, adjust).await?;
         if let Some(why) = Mirrors::new(cluster.clone()).obstacle().await? {
             bail!("{} cannot be the target of a mirror: {why}", cluster.bootstrap());
         }

@@ -16,6 +16,10 @@ use crate::cluster_target::access::{AccessArgs, Scope};
 use crate::copier::{self, CopyArgs, Options, Selection};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
+/// tries that partition again later.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(100);
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Copy topics into the target and keep them up to date.
 ///
@@ -80,7 +84,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage("'--interval' must be at least 100ms"));
     }
     copier::block_on(async {
-        let target = args.clusters.target(output).await?;
+        let target = args.clusters.target_with(output, |options| {
+            if !args.once {
+                options.leader_timeout = Some(LEADER_TIMEOUT);
+                options.api_timeout = options.api_timeout.min(CALL_TIMEOUT);
+            }
+        });
+        let target = target.await?;
         let source = args.clusters.source(output).await?.ok_or_else(|| usage("'--from' is required"))?;
         let options = Options {
             args: args.copy.clone(),

@@ -17,7 +17,7 @@ fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_produc
 
     let report = &mirror(&source, &target, "run --once --json").json()[0];
     assert_eq!((&report["complete"], &report["gaps"]), (&true.into(), &Value::Array(Vec::new())));
-    assert!(records(&target, "t:0").starts_with("1=b 2=c 3=d "));
+    assert!(records(&target, "t -p 0").starts_with("1=b 2=c 3=d "));
     for line in ["consume t -e --json", "offsets get t --json", "quotas list"] {
         assert_eq!(ask(&target, line).well(), ask(&source, line).well(), "{line}");
     }
@@ -43,7 +43,7 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
     ask(&source, "groups reset g t:0 --to 3 --execute").well();
     ask(&source, "offsets trim t:0=1 --execute").well();
     eventually("the records follow", || {
-        ["t:0", "t:1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
+        ["t -p 0", "t -p 1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
     });
     eventually("the group follows", || committed(&target, "g") == "t-0=3");
     assert!(ask(&target, "configs get topic:t").well().contains("retention.ms"));

@@ -35,10 +35,10 @@ fn a_partition_that_has_diverged_stops_until_it_is_saved_and_cut() {
         for words in ["t-0: stopped", "unclean leader election", "offsets 1 to 2", "--cut"] {
             assert!(complaint.contains(words), "{words}: {complaint}");
         }
-        assert_eq!([records(&target, "t:0"), records(&target, "t:1")], ["0=a 1=b 2=c", "0=other"]);
+        assert_eq!([records(&target, "t -p 0"), records(&target, "t -p 1")], ["0=a 1=b 2=c", "0=other"]);
         let folder = tempfile::tempdir().unwrap();
         mirror(&source, &target, &format!("run --once --cut --save-to {}", folder.path().display())).well();
-        assert_eq!(records(&target, "t:0"), expected);
+        assert_eq!(records(&target, "t -p 0"), expected);
         assert_eq!(saved(folder.path(), "t"), "1=b 2=c");
     }
 }

@@ -65,7 +65,7 @@ fn committed(broker: &Serving, group: &str) -> String {
     let exported = ask(broker, &format!("groups lag {group} --json")).out;
     let rows = exported.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let row =
-        |row: Value| format!("{}-{}={}", row["topic"].as_str().unwrap(), row["partition"], row["committed"]);
+        |row: Value| format!("{}-{}={}", row["topic"].as_str().unwrap(), row["partition"], row["current"]);
     rows.map(row).collect::<Vec<_>>().join(" ")
 }
 

@@ -234,7 +234,12 @@ impl Engine<'_> {
         round.is_committed = true;
         let report = match self.commit(false, false).await {
             Ok(report) => report,
-            Err(error) => return self.tolerate(error),
+            Err(error) if Fault::is_transient(&error) => {
+                let why = in_one_line(&error);
+                self.screen.say(Level::Warning, format_args!("a round is not committed: {why}; retrying"));
+                return Ok(());
+            }
+            Err(error) => return Err(error),
         };
         if report.complete && !std::mem::replace(&mut self.has_caught_up, true) {
             let (partitions, elapsed) = (plural(report.partitions.len(), "partition"), self.clock.elapsed());
@@ -307,7 +312,7 @@ impl Engine<'_> {
         partition.bounds = None;
         self.fail(name, Fault::Transient(why.to_owned()));
         if self.partitions.all.get(name).is_some_and(|partition| partition.error().is_none()) {
-            self.hasten_round(RETRY);
+            self.hasten_round(if self.options.follow.is_some() { QUIET } else { RETRY });
         }
     }
 
