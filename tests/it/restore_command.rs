@@ -308,3 +308,23 @@ fn the_directory_of_a_running_broker_is_a_source_too() {
     assert_eq!(consume(&target, "t", "%o %s"), ["2 c", "3 d", "4 e", "5 f"]);
     assert_eq!(committed(&target, "g"), [4]);
 }
+
+#[test]
+fn schemas_come_along_whole_unless_the_target_has_its_own() {
+    let (source, now) = (Serving::start(&[]), now_ms());
+    produce_at(&source, "t", now - 9_000);
+    produce_at(&source, "_schemas", now);
+    let (copy, until) = (backup(&source), (now - 5_000).to_string());
+    let target = Serving::start(&[]);
+    restore(copy.path(), &target, &[], &["t", "--until", &until]).well();
+    assert_eq!(consume(&target, "_schemas", "%T"), [now.to_string()]);
+
+    let target = Serving::start(&[]);
+    produce(&target, &["_schemas"], "own\n");
+    assert!(restore(copy.path(), &target, &[], &[]).failed(1).contains("--exclude _schemas"));
+    assert!(restore(copy.path(), &target, &[], &["t"]).well().contains("skip"));
+    assert_eq!(
+        (consume(&target, "_schemas", "%s"), consume(&target, "t", "%o").len()),
+        (vec!["own".into()], 1)
+    );
+}

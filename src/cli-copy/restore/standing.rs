@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow};
 use klamm_cli_base::{denial, queries};
 use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
-use klamm_client::{ClientError, Cluster};
+use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_security::authorization::Operation;
@@ -118,7 +118,7 @@ impl Present {
         let mut all = BTreeMap::new();
         for topic in cluster.retrying(|| cluster.any(&request)).await?.topics {
             let name = TopicName::new(topic.name.as_deref().unwrap_or_default())?;
-            match klamm_client::BrokerError::check(topic.error_code, || format!("topic {name}"), None) {
+            match BrokerError::check(topic.error_code, || format!("topic {name}"), None) {
                 Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => continue,
                 checked => checked.map_err(|error| {
                     denial::explain(error, cluster.options(), "write", &format!("topic:{name}"))
@@ -179,10 +179,11 @@ impl Survey {
             Ok(()) => Ok(Ok(Action::Create)),
             Err(ClientError::Broker(error)) if !error.code.is_retriable() => {
                 step.is_writable = false;
-                Ok(Err(format!(
-                    "it cannot be created: {}",
-                    klamm_client::BrokerError { about: String::new(), ..error }
-                )))
+                let is_denied =
+                    self.verbatim.is_some() && error.code == ErrorCode::ClusterAuthorizationFailed;
+                let remedy = if is_denied { "; '--produce' restores without CLUSTER_ACTION" } else { "" };
+                let error = BrokerError { about: String::new(), ..error };
+                Ok(Err(format!("it cannot be created: {error}{remedy}")))
             }
             Err(error) => Err(error),
         }
