@@ -220,7 +220,7 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
             ErrorCode::StaleBrokerEpoch | ErrorCode::BrokerIdNotRegistered => {}
             code => warn!(code = code.name(), "the controller rejected this broker's heartbeat"),
         }
-        match standing(&core.image(), core.id.0, core.controller.broker_epoch()) {
+        match standing(&core.image(), &registration, core.controller.broker_epoch()) {
             Standing::Registered => {}
             Standing::Outdated => {
                 registration.previous_broker_epoch = core.controller.broker_epoch();
@@ -255,15 +255,19 @@ async fn send_heartbeats(core: &Core, mut registration: Registration, unfenced: 
 /// How the metadata sees this process.
 enum Standing {
     Registered,
-    /// It was unregistered, or `metadata.version` has risen to a level that has its log directories.
+    /// It was unregistered, the response to its last registration was lost, or `metadata.version` has risen to a level
+    /// that has its log directories.
     Outdated,
     /// A later incarnation has its id. Registering again would shut that one out in turn.
     Replaced,
 }
 
-fn standing(image: &Image, id: i32, epoch: i64) -> Standing {
-    match image.broker(id) {
-        Some(broker) if broker.epoch > epoch => Standing::Replaced,
+fn standing(image: &Image, registration: &Registration, epoch: i64) -> Standing {
+    match image.broker(registration.node_id) {
+        Some(broker) if broker.epoch > epoch => match broker.incarnation_id == registration.incarnation_id {
+            true => Standing::Outdated,
+            false => Standing::Replaced,
+        },
         Some(broker) if !broker.log_dirs.is_empty() => Standing::Registered,
         Some(_) if image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES => Standing::Registered,
         _ => Standing::Outdated,

@@ -163,8 +163,13 @@ async fn an_unfinished_transaction_of_the_controller_is_aborted() {
     let topic = TopicRecord { name: "half".into(), topic_id: Uuid([5; 16]), ..Default::default() };
     append_batch(&log, records(&[BeginTransactionRecord::default().into(), topic.into()]));
     start(&[copy.path()]).await.unwrap().shutdown().await.unwrap();
-    let image = image_of(&values(&log));
-    assert!(!image.in_transaction() && image.topic("half").is_none() && !image.topics().is_empty());
+    // The start may have rolled the log.
+    let files = fs::read_dir(log.parent().unwrap()).unwrap().map(|entry| entry.unwrap().path());
+    let mut segments: Vec<_> = files.filter(|file| file.extension().is_some_and(|it| it == "log")).collect();
+    segments.sort();
+    let image = image_of(&segments.iter().flat_map(|segment| values(segment)).collect::<Vec<_>>());
+    assert!(!image.in_transaction());
+    assert!(image.topic("half").is_none() && !image.topics().is_empty());
 }
 
 #[tokio::test]

@@ -131,8 +131,8 @@ fn describe(value: Bytes) -> String {
 }
 
 /// Offsets, types, values and sizes as Kafka 4.4.0 wrote them for `format --standalone` and a first start
-/// (there with the endpoint 127.0.0.1:19593, three characters more).
-
+/// (there with the endpoint 127.0.0.1:19593, three characters more). Each registration has 19 bytes more, for the feature
+/// that marks klamm.
 #[tokio::test]
 async fn a_new_directory_holds_what_kafka_writes_into_one() {
     let directory = tempfile::tempdir().unwrap();
@@ -156,9 +156,9 @@ async fn a_new_directory_holds_what_kafka_writes_into_one() {
             "10 Config 4 \"\" min.insync.replicas=Some(\"1\") 28 bytes",
             "11 EndTransactionRecord 4 bytes",
             "batch of 1, epoch 1",
-            "12 RegisterControllerRecord 216 bytes",
+            "12 RegisterControllerRecord 235 bytes",
             "batch of 1, epoch 1",
-            "13 RegisterBroker epoch 13 245 bytes",
+            "13 RegisterBroker epoch 13 264 bytes",
             "batch of 1, epoch 1",
             "14 BrokerRegistrationChangeRecord 19 bytes",
             // What a clean stop adds.

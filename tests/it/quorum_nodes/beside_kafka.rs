@@ -66,7 +66,7 @@ fn voter_without_pre_vote(mut request: MockRequest) -> MockResponse {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_without_pre_vote_elects_klamm() {
     let mut nodes = stopped_cluster_of_kafkas();
-    nodes.controllers[0] = listen_tcp(voter_without_pre_vote).await.port();
+    nodes.controllers[2] = listen_tcp(voter_without_pre_vote).await.port();
     nodes.launch_one(1);
     nodes.until_logged(1, "the quorum has a leader leader=2").await;
 }

@@ -52,7 +52,7 @@ async fn static_voters_become_dynamic_once_all_of_them_run() {
     upgrade_eventually(&nodes, "kraft.version", 1).await;
     (0..3).for_each(|index| nodes.kill(index));
     nodes.start_all();
-    nodes.done(&["cluster", "remove-voter", "3"], "");
+    nodes.done(&["cluster", "remove-voter", "3", "--execute"], "");
     let voters = nodes.describe(0).await.current_voters;
     assert_eq!(voters.iter().map(|voter| voter.replica_id).collect::<Vec<_>>(), [1, 2]);
 }
