@@ -18,6 +18,7 @@ use super::any_request::{AnyRequest, AnyResponse};
 use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
 use super::envelope::{Client, decode_response, wrap_in_envelope};
 use super::job::Pending;
+use super::own_keys::{KeyCheck, SetsTopicKeys};
 use super::quorum::Endpoint;
 use super::thread::Command;
 use super::tokens::Requester;
@@ -230,6 +231,21 @@ impl Controller {
                 () = clock.wait(RETRY_BACKOFF) => {}
             }
         }
+    }
+
+    /// As [`Self::submit`], without the items that set one of klamm's own keys in a mixed cluster.
+    pub(super) async fn submit_topic_keys<R: SetsTopicKeys>(
+        &self,
+        mut request: R,
+        decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Clone + Send + Sync + 'static,
+    ) -> R::Response {
+        let rejected = KeyCheck::new(&self.image(), &self.nodes_of_other_programs())
+            .map(|check| request.remove_rejected(&check));
+        let mut response = self.submit(request, RequiredAcl::PerResource, decide).await;
+        if let Some(rejected) = rejected {
+            R::append(&mut response, rejected);
+        }
+        response
     }
 
     /// Submits a delegation token request, whose handler also needs the principal and the current time.

@@ -13,8 +13,8 @@ use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlte
 use klamm_protocol::messages::incremental_alter_configs_response::{self, IncrementalAlterConfigsResponse};
 use klamm_protocol::{ErrorCode, Request, Str};
 
-use super::decision::{Context, Decision, DecisionResponse, Rejection, RequiredAcl};
-use super::{Controller, incarnation, topics};
+use super::decision::{DecisionResponse, Rejection};
+use super::{incarnation, topics};
 
 /// The operation SET of IncrementalAlterConfigs.
 const SET: i8 = 0;
@@ -24,7 +24,14 @@ pub(super) struct KeyCheck<'a> {
     kafka_nodes: String,
 }
 
-impl KeyCheck<'_> {
+impl<'i> KeyCheck<'i> {
+    /// `None` if none of `other_nodes` runs Kafka: an older klamm has these keys too.
+    pub(super) fn new(image: &'i Image, other_nodes: &[i32]) -> Option<Self> {
+        let nodes = other_nodes.iter().filter(|id| incarnation::is_kafka(image, **id));
+        let kafka_nodes = nodes.map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        (!kafka_nodes.is_empty()).then_some(Self { image, kafka_nodes })
+    }
+
     /// A key that the topic already has is no change, so it does not block the others of an AlterConfigs.
     fn rejection<'a>(
         &self,
@@ -118,25 +125,3 @@ sets_topic_keys!(
     incremental_alter_configs_response,
     |config| config.config_operation == SET
 );
-
-impl Controller {
-    /// As [`Controller::submit`], without the items that set one of klamm's own keys in a mixed cluster.
-    pub(super) async fn submit_topic_keys<R: SetsTopicKeys>(
-        &self,
-        mut request: R,
-        decide: impl Fn(&mut Context<'_>, &R) -> Decision<R::Response> + Clone + Send + Sync + 'static,
-    ) -> R::Response {
-        let image = self.image();
-        // An older klamm has these keys too.
-        let nodes =
-            self.nodes_of_other_programs().into_iter().filter(|id| incarnation::is_kafka(&image, *id));
-        let kafka_nodes = nodes.map(|id| id.to_string()).collect::<Vec<_>>().join(", ");
-        let is_mixed = !kafka_nodes.is_empty();
-        let rejected = is_mixed.then(|| request.remove_rejected(&KeyCheck { image: &image, kafka_nodes }));
-        let mut response = self.submit(request, RequiredAcl::PerResource, decide).await;
-        if let Some(rejected) = rejected {
-            R::append(&mut response, rejected);
-        }
-        response
-    }
-}

@@ -2,8 +2,9 @@
 
 import json
 import shutil
+from typing import Any
 
-from harness import ROOT, KafkaBroker, KlammBroker, expect, expect_in, free_ports, klamm_out, run_klamm
+from harness import ROOT, Book, KafkaBroker, KlammBroker, World, expect, expect_in, free_ports, klamm_out, run_klamm
 
 SEGMENT = "00000000000000000000.log"
 OLD = ["magic-0", "magic-1"]
@@ -13,7 +14,7 @@ DELAY = "klamm.delivery.delay.enable=true"
 class Pair:
     """Node 1 is Kafka, broker and controller, with logs in the old message formats. Node 2 is a klamm broker."""
 
-    def __init__(self, world):
+    def __init__(self, world: World) -> None:
         self.folder = world.folder / "replace-check"
         self.folder.mkdir()
         port = free_ports(2)
@@ -31,15 +32,15 @@ class Pair:
         world.running.append(self.klamm)
         self.wait()
 
-    def wait(self):
+    def wait(self) -> None:
         klamm_out("cluster", "wait", "--timeout", "90s", "-b", self.kafka.bootstrap, seconds=120)
 
-    def ask(self, *args):
+    def ask(self, *args: Any) -> tuple[int, list[Any]]:
         code, out, _ = run_klamm(*args, "--json", "-b", self.kafka.bootstrap)
         return code, [json.loads(line) for line in out.splitlines()]
 
 
-def programs(world, pair):
+def programs(world: World, pair: Pair) -> None:
     _, nodes = pair.ask("cluster", "nodes")
     expect("programs", [(node["node"], node["program"]) for node in nodes], [(1, "kafka"), (2, "klamm")])
     for broker in (pair.kafka, pair.klamm):
@@ -48,7 +49,7 @@ def programs(world, pair):
         expect("kafka-features shows klamm's feature", "klamm" in features, False)
 
 
-def own_keys(world, pair):
+def own_keys(world: World, pair: Pair) -> None:
     for args in (["topics", "create", "jobs", "--config", DELAY], ["configs", "set", f"topic:{OLD[0]}", DELAY],
                  ["produce", "jobs", "--delay", "1h"]):
         code, _, err = run_klamm(*args, "-b", pair.kafka.bootstrap, given="job\n")
@@ -58,8 +59,8 @@ def own_keys(world, pair):
     expect("kafka-topics creates the topic", code == 0, False)
 
 
-def obstacles(pair):
-    def check(*more):
+def obstacles(pair: Pair) -> None:
+    def check(*more: str) -> tuple[int, list[str]]:
         code, findings = pair.ask("check", "--replace", pair.folder / "1.properties", *more)
         return code, [finding["step"] for finding in findings if not finding["ok"]]
 
@@ -72,7 +73,7 @@ def obstacles(pair):
     klamm_out("configs", "unset", "broker:1", key, "-b", pair.kafka.bootstrap)
 
 
-def old_formats(pair):
+def old_formats(pair: Pair) -> None:
     plan = {"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": [1, 2]} for topic in OLD]}
     klamm_out("reassign", "run", "-", "-b", pair.kafka.bootstrap, given=json.dumps(plan))
     pair.wait()
@@ -81,8 +82,8 @@ def old_formats(pair):
         expect(f"klamm's copy of {topic}", (pair.folder / f"2/{topic}-0" / SEGMENT).read_bytes(), kafkas)
 
 
-def cases(world, book):
-    def pair():
+def cases(world: World, book: Book) -> None:
+    def pair() -> Any:
         return world.once("replace-check", lambda: Pair(world))
 
     book.case("cluster nodes tells the programs apart, and kafka-features is unchanged", lambda: programs(world, pair()))
