@@ -195,6 +195,8 @@ impl Run {
             self.fixture.log = self.fixture.compacted();
         }
         self.fixture.reload();
+        // A client that has lost its coordinator sends all fields again.
+        self.threads.iter_mut().for_each(|thread| thread.reported = None);
         let after = recorded(self.fixture.group());
         assert!(before == after, "replayed state differs:\n{before}\n{after}");
     }

@@ -53,7 +53,7 @@ pub(super) struct Thread {
     /// The tasks that it has open, including those that it has yet to revoke.
     pub(super) open: Tasks,
     /// The tasks of its last request that was answered.
-    reported: Option<Tasks>,
+    pub(super) reported: Option<Tasks>,
 }
 
 impl Thread {
