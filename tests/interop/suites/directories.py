@@ -258,12 +258,43 @@ def other_voters(world):
     expect_in("it says why", "voters", (out + err).decode())
 
 
+def promoted_mirror(world):
+    """Its metadata log has epoch jumps, klamm's tagged field, and a topic ID that is used twice."""
+    folder = world.folder / "promoted"
+    folder.mkdir()
+    source, target = world.broker("klamm", "promoted-source"), KlammBroker(folder / "1")
+    world.running.append(target)
+    writer = world.client("java", source.bootstrap)
+    klamm_out("topics", "create", "orders", "-b", source.bootstrap)
+    sent = keyed()[:5]
+    writer.produce(topic="orders", records=sent, idempotent=True)
+    writer.open(name="open", id="open", timeout=300_000)
+    writer.write(name="open", topics=["orders"], values=["never committed"])
+    mirror = ("mirror", "run", "--once", "--from", source.bootstrap, "-b", target.bootstrap)
+    klamm_out(*mirror)
+    klamm_out("topics", "delete", "orders", "--execute", "-b", target.bootstrap)
+    klamm_out(*mirror)
+    klamm_out("mirror", "promote", "--force", "--execute", "-b", target.bootstrap)
+    target.kill()
+    kafka = KafkaBroker(folder, "--standalone", "--adopt", *KEEP)
+    world.running.append(kafka)
+    answer = world.client("java", kafka.bootstrap).produce(topic="orders", records=sent, idempotent=True)
+    expect("offsets after the abort marker", [offset for _, offset in answer["placed"]], list(range(7, 12)))
+    committed_offsets = ("consume", "orders", "-e", "-f", "%o ")
+    expect("committed offsets in Kafka", klamm_out(*committed_offsets, "-b", kafka.bootstrap), b"0 1 2 3 4 7 8 9 10 11 ")
+    kafka.stop()
+    klamm_out("produce", "orders", "-d", folder / "1", given="last\n")
+    expect("and in klamm again", klamm_out(*committed_offsets, "-d", folder / "1"), b"0 1 2 3 4 7 8 9 10 11 12 ")
+    klamm_out("verify", folder / "1")
+
+
 def cases(world, book):
     book.case("klamm refuses the directory of a running Kafka", refused_while_kafka_runs, world)
     book.case("Kafka refuses the directory of a running klamm", kafka_refused_while_klamm_runs, world)
     book.case("Kafka's directory in klamm and back", kafka_to_klamm, world)
     book.case("klamm's directory in Kafka and back", klamm_to_kafka, world)
     book.case("Kafka starts on a directory that a killed command has left", left_by_a_killed_command, world)
+    book.case("Kafka recovers and writes a promoted mirror", promoted_mirror, world)
     world.kafkas = set()
     book.case("topics, settings, groups and snapshots over two disks, from Kafka to klamm and back, twice", there_and_back, world)
     book.case("a directory whose quorum has other voters is refused", other_voters, world)
