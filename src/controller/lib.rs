@@ -81,6 +81,8 @@ use klamm_protocol::messages::alter_client_quotas_request::AlterClientQuotasRequ
 use klamm_protocol::messages::alter_client_quotas_response::AlterClientQuotasResponse;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use klamm_protocol::messages::alter_configs_response::AlterConfigsResponse;
+use klamm_protocol::messages::alter_mirror_topic_request::AlterMirrorTopicRequest;
+use klamm_protocol::messages::alter_mirror_topic_response::AlterMirrorTopicResponse;
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_partition_reassignments_response::AlterPartitionReassignmentsResponse;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
@@ -107,6 +109,8 @@ use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_acls_response::DeleteAclsResponse;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::delete_topics_response::DeleteTopicsResponse;
+use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
+use klamm_protocol::messages::describe_mirror_topics_response::DescribeMirrorTopicsResponse;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::elect_leaders_response::ElectLeadersResponse;
 use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
@@ -368,6 +372,24 @@ impl Controller {
 
     pub async fn alter_client_quotas(&self, request: AlterClientQuotasRequest) -> AlterClientQuotasResponse {
         self.submit(request, RequiredAcl::PerResource, client_quotas::alter).await
+    }
+
+    /// Creates a copy, or changes its state.
+    pub async fn alter_mirror_topic(&self, request: AlterMirrorTopicRequest) -> AlterMirrorTopicResponse {
+        let voters = self.voter_ids();
+        let decide = move |context: &mut Context<'_>, request: &_| mirror::alter(context, request, &voters);
+        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), decide).await
+    }
+
+    /// Answered by the active controller, so that it reflects every earlier change.
+    pub async fn describe_mirror_topics(
+        &self,
+        request: DescribeMirrorTopicsRequest,
+    ) -> DescribeMirrorTopicsResponse {
+        let voters = self.voter_ids();
+        let decide =
+            move |context: &mut Context<'_>, request: &_| mirror::describe(context, request, &voters);
+        self.submit(request, RequiredAcl::PerResource, decide).await
     }
 
     /// Allocates a block of unused producer ids.

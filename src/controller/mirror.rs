@@ -23,8 +23,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 use klamm_storage::PROMOTION_EPOCH_STEP;
 use klamm_types::{TopicName, Uuid};
 
-use super::Controller;
-use super::decision::{Context, Decision, DecisionResponse, Rejection, RequiredAcl, repeated};
+use super::decision::{Context, Decision, DecisionResponse, Rejection, repeated};
 use super::placement::place;
 use super::producer_ids::BLOCK_SIZE;
 use super::topics::{self, PARTITIONS_PER_REQUEST_MAX, new_partition};
@@ -38,25 +37,6 @@ const HISTORY_MAX: usize = 16;
 const SOURCE_NAME_BYTES_MAX: usize = 255;
 
 type Records = Result<Vec<MetadataRecord>, Rejection>;
-
-impl Controller {
-    /// Creates a copy, or changes its state.
-    pub async fn alter_mirror_topic(&self, request: AlterMirrorTopicRequest) -> AlterMirrorTopicResponse {
-        let voters = self.voter_ids();
-        let decide = move |context: &mut Context<'_>, request: &_| alter(context, request, &voters);
-        self.submit(request, RequiredAcl::Cluster(Operation::ClusterAction), decide).await
-    }
-
-    /// Answered by the active controller, so that it reflects every earlier change.
-    pub async fn describe_mirror_topics(
-        &self,
-        request: DescribeMirrorTopicsRequest,
-    ) -> DescribeMirrorTopicsResponse {
-        let voters = self.voter_ids();
-        let decide = move |context: &mut Context<'_>, request: &_| describe(context, request, &voters);
-        self.submit(request, RequiredAcl::PerResource, decide).await
-    }
-}
 
 /// Rejects the registration of a node that would let producers write to a copy, and drop its state.
 pub(super) fn check_node<'a>(
@@ -101,7 +81,7 @@ fn obstacle(context: &Context<'_>, voters: &[i32]) -> Option<String> {
     })
 }
 
-fn alter(
+pub(super) fn alter(
     context: &mut Context<'_>,
     request: &AlterMirrorTopicRequest,
     voters: &[i32],
@@ -424,7 +404,7 @@ fn promote(image: &Image, request: &AlterMirrorTopicRequest, topic: &Topic) -> R
     Ok(records)
 }
 
-fn describe(
+pub(super) fn describe(
     context: &Context<'_>,
     request: &DescribeMirrorTopicsRequest,
     voters: &[i32],
