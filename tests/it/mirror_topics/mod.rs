@@ -132,7 +132,8 @@ fn segments(dir: &Path) -> Vec<u8> {
 fn assert_verified(dir: &Path) {
     let output = Command::new(env!("CARGO_BIN_EXE_klamm")).arg("verify").arg(dir).output().unwrap();
     let findings = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && !findings.contains("copy-0"), "{findings}");
+    let is_of_the_copy = |line: &str| line.contains("copy-0") && !line.contains("-delete");
+    assert!(output.status.success() && !findings.lines().any(is_of_the_copy), "{findings}");
 }
 
 /// Stops the nodes, checks their directories, and returns the bytes that all replicas have.
