@@ -31,8 +31,11 @@ class Broker:
         entity = entity or ("--entity-name", "1")
         return self.answer("configs", "--alter", "--entity-type", "brokers", *entity, "--add-config", f"cordoned.log.dirs=[{value}]")
 
-    def create(self, topic: str, *args: str) -> str:
-        return self.answer("topics", "--create", "--topic", topic, *args)
+    def topics(self, *args: str) -> str:
+        """The name of the error code; empty if it succeeds."""
+        code, _, err = run_klamm("topics", *args, "-b", self.bootstrap)
+        found = re.findall(r"\(([A-Z_]+)\)", err.decode())
+        return "" if code == 0 else str(found[-1]) if found else err.decode()
 
     def cordoned(self) -> list[str]:
         dirs = map(json.loads, klamm_out("log-dirs", "--json", "-b", self.bootstrap).splitlines())
@@ -41,7 +44,7 @@ class Broker:
 
 def one_directory(broker: Broker) -> None:
     expect("cordoned", broker.cordoned(), [broker.first])
-    expect("create", broker.create("kept", "--partitions", "4"), "")
+    expect("create", broker.topics("create", "kept", "--partitions", "4"), "")
     wait_until("the logs exist", lambda: len(list(Path(broker.second).glob("kept-*"))) == 4)
     code, _, err = run_klamm("log-dirs", "move", f"kept:0={broker.first}", "-b", broker.bootstrap)
     expect("move: exit code", code, 1)
@@ -58,16 +61,16 @@ def whole_broker(broker: Broker) -> None:
     expect("cordon", broker.cordon("*"), "")
     wait_until("both are cordoned", lambda: broker.cordoned() == [broker.first, broker.second])
     names = (f"probe-{number}" for number in range(1000))
-    wait_until("the controller knows", lambda: broker.create(next(names)) == "InvalidReplicationFactor")
-    expect("assigned", broker.create("assigned", "--replica-assignment", "1"), "InvalidReplicaAssignment")
-    expect("more partitions", broker.answer("topics", "--alter", "--topic", "kept", "--partitions", "5"), "InvalidReplicationFactor")
+    wait_until("the controller knows", lambda: broker.topics("create", next(names)) == "INVALID_REPLICATION_FACTOR")
+    expect("assigned", broker.topics("create", "assigned", "--replica-assignment", "1"), "INVALID_REPLICA_ASSIGNMENT")
+    expect("more partitions", broker.topics("alter", "kept", "--partitions", "5"), "INVALID_REPLICATION_FACTOR")
     plan = broker.folder / "cordons.json"
     plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": "kept", "partition": 0, "replicas": [1]}]}))
     expect_in("reassign", "cordoned", broker.answer("reassign-partitions", "--execute", "--reassignment-json-file", plan))
     _, _, err = run_klamm("reassign", "plan", "-b", broker.bootstrap)
     expect_in("plan", "broker 1 gets no replicas", err.decode())
     expect("lift", broker.cordon(broker.second), "")
-    wait_until("a topic is created", lambda: broker.create(next(names)) == "")
+    wait_until("a topic is created", lambda: broker.topics("create", next(names)) == "")
 
 
 def cases(world: World, book: Book) -> None:
