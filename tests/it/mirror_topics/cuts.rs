@@ -49,7 +49,8 @@ async fn a_topic_that_was_deleted_and_copied_again_under_its_id_keeps_no_old_rec
         if is_paused {
             nodes.signal(voter, Signal::SIGSTOP);
         } else {
-            nodes.stop(voter);
+            // After a controlled shutdown it would get no new replica.
+            nodes.kill(voter);
         }
         let topics = vec![DeleteTopicState { topic_id: ID, name: None, ..Default::default() }];
         let request = DeleteTopicsRequest { topics, ..Default::default() };
