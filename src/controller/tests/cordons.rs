@@ -62,11 +62,11 @@ fn a_broker_takes_replicas_until_its_last_directory_is_cordoned() {
         assert_eq!(cluster.partition("t", index).replicas, [1]);
     }
     assert_eq!(reassign(&mut cluster, &[1, 2]), ErrorCode::InvalidReplicaAssignment);
-    assert_eq!(reassign(&mut cluster, &[1]), ErrorCode::None);
     cordon(&mut cluster, 1, &[directory_of(1)]);
     assert_eq!(add_partition(&mut cluster, None), ErrorCode::InvalidReplicationFactor);
-    cordon(&mut cluster, 2, &[]);
+    cordon(&mut cluster, 1, &[]);
     assert_eq!(add_partition(&mut cluster, None), ErrorCode::None);
+    assert_eq!(reassign(&mut cluster, &[1]), ErrorCode::None);
 }
 
 #[test]
