@@ -25,6 +25,7 @@ const PURE: &[(&str, &[&str])] = &[
             "controller/thread.rs",
             "controller/member/standalone.rs",
             "controller/forward.rs",
+            "controller/trial.rs",
             "controller/member/mod.rs",
             "controller/member/peers.rs",
             "controller/member/start.rs",

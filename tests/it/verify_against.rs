@@ -59,15 +59,32 @@ fn a_backup_may_have_what_the_source_has_deleted() {
     let copy = backup(&source);
     source.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
     source.ask(&["topics", "delete", "gone", "--execute"]).well();
+    assert!(difference(against(&source, copy.path(), &[])).contains("topic gone: it is only in"));
+    source.ask(&["backup", copy.path().to_str().unwrap()]).well();
     let said = against(&source, copy.path(), &[]);
     assert!(said.err.contains("topic t: 2 offsets were not compared"), "{said:?}");
-    assert!(said.err.contains("topic gone was not compared"), "{said:?}");
     said.well();
 
     produce(&source, &["t"], "missed\n");
     source.ask(&["offsets", "trim", "t:0=4", "--execute"]).well();
     let line = difference(against(&source, copy.path(), &[]));
     assert!(line.contains("offset 3: one log ends before the other starts"), "{line}");
+}
+
+#[test]
+fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
+    let source = Serving::start(&[]);
+    produce(&source, &["t"], "a\nb\n");
+    let (copy, served) = (backup(&source), Serving::on(backup(&source), &[]));
+    source.ask(&["restore", copy.path().to_str().unwrap(), "t", "--as", "again", "--execute"]).well();
+    against(&source, copy.path(), &["again=t"]).well();
+    source.ask(&["offsets", "trim", "again:0=2", "--execute"]).well();
+    served.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
+    for (other, topic) in [(copy.path(), "again=t"), (Path::new(served.address()), "t")] {
+        let line = difference(against(&source, other, &[topic]));
+        assert!(line.contains("offsets 0-1: records are on one side only"), "{line}");
+    }
+    assert!(against(&source, Path::new(source.address()), &[]).failed(2).contains("are the same"));
 }
 
 #[test]

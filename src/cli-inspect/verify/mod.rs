@@ -59,9 +59,10 @@ pub use crate::verify::pass::{Checked, Pass};
 ///
 /// With --against, klamm compares the topics of -b or -d with those of another cluster or log directory, such as a
 /// backup, a restored cluster or a mirror, and prints the first difference of each partition. Either may be the copy.
-/// Batches must be identical, or in a compacted topic the records. A topic, a partition or records at the end that only
-/// one side has are a difference; a running mirror gets until --timeout to catch up. The copy may have older records
-/// and topics that the original has deleted, and the abort markers of a promotion. Settings and groups are not compared.
+/// Batches must be identical, or in a compacted topic the records. A topic, a partition or records that only one side
+/// has are a difference; a running mirror gets until --timeout to catch up. But a backup, a mirror or a restored topic
+/// may have older records than its source, a target cluster may have other topics, and the abort markers of a promotion
+/// do not count. Settings, ACLs and groups are not compared.
 ///
 /// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ; 1 if something could not be
 /// checked, such as a replica whose broker is down.

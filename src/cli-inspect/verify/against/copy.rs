@@ -1,30 +1,58 @@
-//! Finds out which side was copied from the other, so that they can be given in either order.
+//! Finds out which side a topic was copied from, so that the sides can be given in either order.
 
-use klamm_client::mirror::{MirrorTopic, Mirrors};
+use std::collections::BTreeMap;
+
+use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_storage::RealDisk;
 use klamm_storage::backup::Marker;
+use klamm_types::TopicName;
 
 use crate::verify::against::side::{Side, Store};
 
-/// The index of the copy. `None` if neither side says so, or if each has copies of the other's topics.
-pub(super) async fn find(sides: &[Side; 2]) -> anyhow::Result<Option<usize>> {
-    let ids = [cluster_id(&sides[0])?, cluster_id(&sides[1])?];
-    let mut claims = [false; 2];
-    for (at, side) in sides.iter().enumerate() {
-        let is_other = |id: &String| ids[1 - at].as_ref() == Some(id);
-        claims[at] = match (&side.store, &sides[1 - at].store) {
-            (Store::Directory(_), Store::Cluster(_)) if ids[at].as_ref().is_some_and(is_other) => {
-                return Ok(Some(at));
+/// What each side says that it has copied from the other.
+pub(super) struct Copies {
+    /// A directory that is a backup of the other side.
+    backup: Option<usize>,
+    /// The topics of a cluster that were mirrored or restored from the other side.
+    topics: [BTreeMap<String, MirrorState>; 2],
+}
+
+impl Copies {
+    pub(super) async fn find(sides: &[Side; 2]) -> anyhow::Result<Self> {
+        let ids = [cluster_id(&sides[0])?, cluster_id(&sides[1])?];
+        let mut copies = Self { backup: None, topics: Default::default() };
+        for (at, side) in sides.iter().enumerate() {
+            let is_other = |id: &String| ids[1 - at].as_ref() == Some(id);
+            match (&side.store, &sides[1 - at].store) {
+                (Store::Directory(_), Store::Cluster(_)) if ids[at].as_ref().is_some_and(is_other) => {
+                    copies.backup = Some(at);
+                }
+                (Store::Directory(_), _) => {}
+                (Store::Cluster(cluster), _) => {
+                    // Apache Kafka has no copies, and a user may lack the right to describe them.
+                    let all = Mirrors::new(cluster.clone()).describe(None).await.unwrap_or_default();
+                    let of_other = all.into_iter().filter(|topic| is_other(&topic.source.cluster_id));
+                    copies.topics[at] = of_other.map(|topic| (topic.name, topic.state)).collect();
+                }
             }
-            (Store::Directory(_), _) => false,
-            (Store::Cluster(cluster), _) => {
-                // Apache Kafka has no copies, and a user may lack the right to describe them.
-                let copies = Mirrors::new(cluster.clone()).describe(None).await.unwrap_or_default();
-                copies.iter().any(|topic: &MirrorTopic| is_other(&topic.source.cluster_id))
-            }
-        };
+        }
+        Ok(copies)
     }
-    Ok(claims.iter().position(|claims| *claims).filter(|_| claims != [true; 2]))
+
+    /// The side that has the copy of a topic. `None` if neither says so, or if both were promoted.
+    pub(super) fn of_topic(&self, names: &[TopicName; 2]) -> Option<usize> {
+        match [0, 1].map(|side| self.topics[side].get(names[side].as_str())) {
+            [Some(_), None] => Some(0),
+            [None, Some(_)] => Some(1),
+            [None, None] => self.backup,
+            both => both.iter().position(|state| state.is_some_and(|state| state.is_copying())),
+        }
+    }
+
+    /// Whether the side is a cluster that topics were copied into, and so may have topics of its own.
+    pub(super) fn is_target(&self, side: usize) -> bool {
+        !self.topics[side].is_empty()
+    }
 }
 
 /// The id of a cluster, or of the cluster that a backup was made from.

@@ -42,6 +42,10 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
     block_on(2, async {
         let [one, other] = &options.sides;
         let sides = [Side::open(one, output).await?, Side::open(other, output).await?];
+        if sides[0].is_same(&sides[1]) && (named.is_empty() || named.iter().any(|[one, other]| one == other))
+        {
+            return Err(usage(format!("'--against': {} and {} are the same", sides[0].name, sides[1].name)));
+        }
         let mut report = Report::new(&sides, options.json, options.quiet);
         let pairs = survey::survey(&sides, &named, options, &mut report, output).await?;
         let bar = output.progress(pairs.iter().map(partition::Pair::span).sum(), "comparing");

@@ -42,6 +42,8 @@ pub(super) struct Outcome {
 #[derive(Debug)]
 pub(super) enum Stop {
     Found(Finding),
+    /// Offsets at the start or the end that only one side has.
+    OneSided(Finding),
     NotCompared(String),
 }
 
@@ -78,8 +80,8 @@ impl Run<'_> {
     async fn all(&mut self, bar: &ProgressBar) -> Result<(), Stop> {
         let (pair, common) = (self.pair, self.pair.common());
         for (side, range) in pair.ranges.iter().enumerate() {
-            // Each side applies its own retention, but a copy must not have lost what the original still has.
-            let is_difference = !pair.overlap && pair.copy == Some(1 - side);
+            // A copy may outlive the original's records, but must not have lost what the original still has.
+            let is_difference = !pair.overlap && pair.copy != Some(side);
             self.only_in(side, range.start..common.start.min(range.end), is_difference).await?;
         }
         self.common(bar).await?;
@@ -95,7 +97,7 @@ impl Run<'_> {
             let held = IDS.iter().zip(&pair.ranges);
             let held = held
                 .map(|(id, range)| (vec![*id], format!("starts at {}, ends at {}", range.start, range.end)));
-            return Err(difference(missed, what, held.collect()));
+            return Err(one_sided(missed, what, held.collect()));
         }
         Ok(())
     }
@@ -176,7 +178,7 @@ impl Run<'_> {
         }
         let held =
             vec![(vec![IDS[side]], "has them".to_owned()), (vec![IDS[1 - side]], "lacks them".to_owned())];
-        Err(difference(first..offsets.end, "records are on one side only".to_owned(), held))
+        Err(one_sided(first..offsets.end, "records are on one side only".to_owned(), held))
     }
 
     fn open(&self, side: usize, position: i64) -> Result<Reader, Stop> {
@@ -209,8 +211,8 @@ async fn fill(reader: &mut Reader, read: &mut Read, end: i64) -> Result<(), Unre
     Ok(())
 }
 
-fn difference(offsets: Range<i64>, what: String, held: Vec<(Vec<i32>, String)>) -> Stop {
-    Stop::Found(Finding {
+fn one_sided(offsets: Range<i64>, what: String, held: Vec<(Vec<i32>, String)>) -> Stop {
+    Stop::OneSided(Finding {
         kind: Kind::Difference,
         offset: offsets.start,
         last_offset: offsets.end - 1,

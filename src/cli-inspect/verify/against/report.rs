@@ -29,11 +29,19 @@ pub(super) struct Report {
     json: bool,
     quiet: bool,
     rows: BTreeMap<TopicName, Row>,
+    /// Whether a difference is one that `--overlap` ignores.
+    is_one_sided: bool,
 }
 
 impl Report {
     pub(super) fn new(sides: &[Side; 2], json: bool, quiet: bool) -> Self {
-        Self { names: sides.clone().map(|side| side.name), json, quiet, rows: BTreeMap::new() }
+        Self {
+            names: sides.clone().map(|side| side.name),
+            json,
+            quiet,
+            rows: BTreeMap::new(),
+            is_one_sided: false,
+        }
     }
 
     fn row(&mut self, topic: &TopicName) -> &mut Row {
@@ -70,6 +78,7 @@ impl Report {
 
     fn topic_difference(&mut self, topic: &TopicName, what: &str, output: &mut Output) -> anyhow::Result<()> {
         self.row(topic).differences += 1;
+        self.is_one_sided = true;
         match self.json {
             true => output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?,
             false => output.line(format_args!("difference: topic {topic}: {what}"))?,
@@ -102,6 +111,10 @@ impl Report {
         match &outcome.verdict {
             Ok(()) => {}
             Err(Stop::Found(finding)) => self.found(partition, finding, output)?,
+            Err(Stop::OneSided(finding)) => {
+                self.is_one_sided = true;
+                self.found(partition, finding, output)?;
+            }
             Err(Stop::NotCompared(why)) => self.not_compared(partition, why, output)?,
         }
         if self.json && !self.quiet {
@@ -168,6 +181,9 @@ impl Report {
             output.table(&table)?;
         }
         if self.rows.values().any(|row| row.differences > 0) {
+            if self.is_one_sided && !self.quiet {
+                output.info("to compare only what both sides have, name the topics or add '--overlap'");
+            }
             return Ok(Exit::Damage);
         }
         if self.rows.is_empty() {

@@ -10,7 +10,7 @@ use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{self, EARLIEST, LATEST};
-use klamm_client::{BrokerError, Cluster, Topics};
+use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_storage::RealDisk;
 use klamm_storage::reader::CleanupPolicy;
@@ -54,6 +54,24 @@ impl Side {
                 Self { name: dir.display().to_string().into(), store }
             }
         })
+    }
+
+    /// Clusters can share an id, as when one serves a copy of the other's files, but not their brokers too.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        match (&self.store, &other.store) {
+            (Store::Cluster(one), Store::Cluster(other)) => {
+                let (one, other) = (one.latest(), other.latest());
+                let addresses = |of: &ClusterMetadata| -> Vec<(String, i32)> {
+                    of.brokers.values().map(|broker| (broker.host.clone(), broker.port)).collect()
+                };
+                one.cluster_id == other.cluster_id && addresses(&one) == addresses(&other)
+            }
+            (Store::Directory(one), Store::Directory(other)) => one
+                .path()
+                .canonicalize()
+                .is_ok_and(|one| other.path().canonicalize().is_ok_and(|it| it == one)),
+            _ => false,
+        }
     }
 
     /// Those of the `named` topics that exist, or else all but the coordinators' topics, which are never copied.

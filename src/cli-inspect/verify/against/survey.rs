@@ -7,10 +7,11 @@ use anyhow::bail;
 use klamm_cli_base::output::Output;
 use klamm_types::{TopicName, TopicPartition};
 
+use crate::verify::against::Options;
+use crate::verify::against::copy::Copies;
 use crate::verify::against::partition::Pair;
 use crate::verify::against::report::Report;
 use crate::verify::against::side::{Side, Store, Topic};
-use crate::verify::against::{Options, copy};
 use crate::verify::fetch::PartitionRef;
 
 /// The interval between looks at a cluster that is behind the other side.
@@ -28,7 +29,7 @@ pub(super) async fn survey(
 ) -> anyhow::Result<Vec<Pair>> {
     let names = |side: usize| named.iter().map(|names| names[side].as_str()).collect::<BTreeSet<_>>();
     let topics = [sides[0].topics(&names(0), output).await?, sides[1].topics(&names(1), output).await?];
-    let copy = copy::find(sides).await?;
+    let copies = Copies::find(sides).await?;
     let wanted: BTreeSet<[TopicName; 2]> = match named {
         [] => topics.iter().flat_map(BTreeMap::keys).map(|name| [name.clone(), name.clone()]).collect(),
         named => named.iter().cloned().collect(),
@@ -40,8 +41,7 @@ pub(super) async fn survey(
             bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
         };
         let [Some(one), Some(other)] = found else {
-            // A copy keeps topics that were deleted since, and may have topics of its own.
-            let is_difference = !named.is_empty() || (!options.overlap && copy != Some(has));
+            let is_difference = !named.is_empty() || !(options.overlap || copies.is_target(has));
             report.topic_only_in(has, &names[has], is_difference, output)?;
             continue;
         };
@@ -52,7 +52,7 @@ pub(super) async fn survey(
             partitions: [0, 1].map(|side| partition_ref(&topics, side, &names[side], number)),
             ranges: [0..0, 0..0],
             is_compacted: one.is_compacted || other.is_compacted,
-            copy,
+            copy: copies.of_topic(names),
             overlap: options.overlap,
         }));
     }
