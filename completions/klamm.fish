@@ -34,8 +34,11 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "get" -d 'Print the newe
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "pipe" -d 'Transform records from one topic to another with any program, exactly once'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program for each record of a topic: a job queue with retries and a dead-letter queue'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Print the contents of segments and other files of a log directory'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "verify" -d 'Check every byte of log directories, or compare the replicas in a cluster'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "verify" -d 'Check every byte of log directories, compare the replicas in a cluster, or compare a copy with its original'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "backup" -d 'Copy a cluster into a log directory, with identical offsets'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "audit" -d 'Compare the records consumed with the records produced'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "restore" -d 'Restore topics, group offsets, ACLs and quotas from a backup into a cluster'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "mirror" -d 'Copy another cluster\'s topics continuously, with identical offsets, and fail over to the copies'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "topics" -d 'List, describe, create, alter and delete topics'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "configs" -d 'Show and change the configuration of topics, brokers, groups and clients'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "quotas" -d 'Show and set quotas for users, clients and IP addresses'
@@ -51,7 +54,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "log-dirs" -d 'Show the 
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "reassign" -d 'Move partitions between brokers: plan, run, watch, cancel'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "cluster" -d 'Show and change the nodes, controller quorum and features of a cluster'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "top" -d 'Monitor a cluster live: brokers, topics by rate, groups by lag, and under-replicated partitions'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "check" -d 'Check whether clients can connect from this machine, and show which step fails'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "check" -d 'Check whether clients can connect from this machine, or whether a node can be replaced'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "bench" -d 'Benchmark a broker: throughput, latency, CPU time and memory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "man" -d 'Show the manual page of a command or of the configuration keys. If stdout is not a terminal, print its roff source'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "completions" -d 'Print a shell completion script'
@@ -289,14 +292,30 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l remote-log-
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s d -l dir -d 'A log directory to check; repeat for several disks [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s b -l bootstrap -d 'Compare the replicas in this cluster: bootstrap servers, or @NAME' -r
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against -d 'Compare the topics with those of this cluster or log directory; TOPIC=NAME if it has a topic under another name' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against-config -d 'Client properties for the cluster of --against, to which -F and -X do not apply' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s j -l threads -d 'The number of threads [default: the number of cores]; with -b, the number of partitions compared concurrently [default: 8]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With -b, fail if no broker responds within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l overlap -d 'Compare only the topics, partitions and offsets that both sides have, as when the original has grown since'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l json -d 'Print one JSON object per line: a finding, or the summary of a directory'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, saving removed data in .kept files. The directories must not be in use'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do not show notes; with -b, do not show partitions without differences'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long [default: keep everything]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election. They move to a topic old.N.TOPIC'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l json -d 'Print the report as JSON; when following, one line for each round'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l topic -d 'Show only counts for this topic; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l consumer -d 'Show only counts of consumers with this name; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m' -r
@@ -310,6 +329,67 @@ complete -c klamm -n "__fish_klamm_using_subcommand audit" -s X -d 'Set a client
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l all -d 'Also show minutes without a difference'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l json -d 'Print one JSON object per line, one line for each minute'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l exclude -d 'Leave out these topics, in which * matches any text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l until -d 'End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l run -d 'Restore what this run of the backup had [default: all that the backup has]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l as -d 'Restore one TOPIC under this name, with a new topic ID' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s r -l replication-factor -d 'Replicas of new topics [default: the source\'s or the target\'s default, whichever is more]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s c -l config -d 'Give the restored topics this setting instead of the backup\'s' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l execute -d 'Restore; without this, only show the plan'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l json -d 'Print the report as JSON; when following, one line for each round'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -f -a "run" -d 'Copy topics into the target and keep them up to date'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -f -a "status" -d 'Show the target\'s mirrors and, with --from, their lag in records and in time'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -f -a "promote" -d 'Make mirrors ordinary topics that accept producers'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l exclude -d 'Leave out these topics, in which * matches any text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l interval -d 'How often topics, settings, group offsets, ACLs and quotas are copied' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s r -l replication-factor -d 'The replication factor of new topics [default: the source\'s, or the number of brokers if that is lower]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l save-to -d 'Where the records are saved before they are cut' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l once -d 'Copy what the source has now, and exit'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l cut -d 'Where the source has lost records, as in an unclean election, save them and cut them from the copy'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l fail-back -d 'Turn topics of the target that were mirrored between these clusters into mirrors; what the target has written since the promotion is saved and cut. Implies --cut'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l json -d 'Print the report as JSON; when following, one line for each round'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l fail-above -d 'Exit with 4 if a mirror\'s lag exceeds this number of records or this time (30s, 5m), or there is no mirror; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l partitions -d 'Show each partition'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l json -d 'Print one JSON object for each topic'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l wait -d 'Exit with 4 and promote nothing if the source is still being written to after this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Promote even if records are missing or transactions are open; with --from, first copy what can be read'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l execute -d 'Promote; without this, only show what would be promoted'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l json -d 'Print one JSON object for each topic'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "list" -d 'List topics, one per line'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "describe" -d 'Describe topics: leaders, replicas, offsets, sizes, configuration'
@@ -824,23 +904,31 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l preserve-throttles -d 'Do not remove throttles'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l json -d 'Print one JSON object per line: topic, partition, replicas, cancelled'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -s h -l help -d 'Print help'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "nodes" -d 'Show the nodes of the cluster: address, rack, state and role'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "id" -d 'Print the cluster id'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "quorum" -d 'Show the controller quorum: leader, voters, observers and their lag'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "add-voter" -d 'Add a controller as a voter of the quorum'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "remove-voter" -d 'Remove a controller from the voters of the quorum'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "features" -d 'Show the finalized level of each feature, and the levels that the brokers support'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "set-feature" -d 'Upgrade or downgrade a feature for the whole cluster'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "elect-leaders" -d 'Move leadership back to the preferred leaders'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "unregister" -d 'Unregister a broker that has been removed permanently'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "nodes" -d 'Show the nodes of the cluster: address, rack, state, role and program'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "wait" -d 'Wait until it is safe to stop the next node'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "id" -d 'Print the cluster id'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "quorum" -d 'Show the controller quorum: leader, voters, observers and their lag'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "add-voter" -d 'Add a controller as a voter of the quorum'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "remove-voter" -d 'Remove a controller from the voters of the quorum'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "features" -d 'Show the finalized level of each feature, and the levels that the brokers support'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "set-feature" -d 'Upgrade or downgrade a feature for the whole cluster'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "elect-leaders" -d 'Move leadership back to the preferred leaders'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and not __fish_seen_subcommand_from nodes wait id quorum add-voter remove-voter features set-feature elect-leaders unregister" -f -a "unregister" -d 'Unregister a broker that has been removed permanently'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l fail-if-fenced -d 'Exit with 4 if a broker is fenced'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l json -d 'Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l programs -d 'Add the column PROGRAM, which a terminal always gets'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -l json -d 'Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders, program, version'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from nodes" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l timeout -d 'Exit with 4 if it is not safe after this time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l json -d 'Print one JSON object at the end: safe, waited_ms, waiting_for, warnings'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -910,11 +998,16 @@ complete -c klamm -n "__fish_klamm_using_subcommand top" -l json -d 'Print one J
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Also check a topic: its leaders, and your permission to read or write it; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l group -d 'Also check a consumer group; the topics must then be readable' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l replace -d 'Check whether the node with this server.properties can be replaced now' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l with -d 'The program that replaces the node' -r -f -a "klamm\t''
+kafka\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l set -d 'Override a key of the file, as \'klamm serve --set\' does' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand check" -l json -d 'Print one JSON object per line: step, ok, found, remedy'
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l allow-downtime -d 'Only warn of partitions and a quorum that would be unavailable during the stop'
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l json -d 'Print one JSON object per line: step, ok, found, remedy, and warning if it is one'
 complete -c klamm -n "__fish_klamm_using_subcommand check" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand bench; and not __fish_seen_subcommand_from produce consume latency transactions share connect" -f -a "produce" -d 'Measure produce throughput'
@@ -1043,6 +1136,7 @@ end
 complete -c klamm -n __fish_klamm_has_names -f -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l audit -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l dead-letters -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l exclude -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l group -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l topic -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s b -l bootstrap -x -a '$__fish_klamm_names'
