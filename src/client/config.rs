@@ -43,13 +43,16 @@ pub enum Acks {
     All,
 }
 
+/// The default `batch.size`.
+pub(crate) const BATCH_BYTES: usize = 256 << 10;
+
 #[derive(Debug, Clone)]
 pub struct ProducerOptions {
     pub acks: Acks,
     /// `enable.idempotence`; defaults to true if acks=all.
     pub idempotence: Option<bool>,
-    /// `batch.size`: a batch is sent when it reaches this size.
-    pub batch_bytes: usize,
+    /// `batch.size`: a batch is sent when it reaches this size. `None` for the default.
+    pub batch_bytes: Option<usize>,
     /// `batch.num.messages`: the maximum number of records in a batch.
     pub batch_records_max: usize,
     /// `linger.ms`: how long an incomplete batch waits for more records.
@@ -187,7 +190,7 @@ impl Default for ProducerOptions {
             acks: Acks::All,
             idempotence: None,
             // Large enough to amortize the cost of a request, and small enough for a CPU cache.
-            batch_bytes: 256 << 10,
+            batch_bytes: None,
             batch_records_max: 1_000_000,
             linger: Duration::from_millis(5),
             in_flight_max: 5,

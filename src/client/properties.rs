@@ -54,7 +54,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["enable.idempotence"], Sets(|c, v| boolean(v).map(|b| c.producer.idempotence = Some(b)))),
     (
         &["batch.size"],
-        Sets(|c, v| number(v, 0, i32::MAX as u64).map(|n| c.producer.batch_bytes = n as usize)),
+        Sets(|c, v| number(v, 0, i32::MAX as u64).map(|n| c.producer.batch_bytes = Some(n as usize))),
     ),
     (
         &["batch.num.messages"],

@@ -36,7 +36,7 @@ use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Encoder, EncodingOptions, RegistryArgs};
-use klamm_client::{Acks, ClientConfig, Partitioner, ProducerOptions};
+use klamm_client::{Acks, ClientConfig, Partitioner};
 use klamm_record::Codec;
 use klamm_types::{Clock, SystemClock, TopicName, parse_duration, parse_time};
 use rate::Rate;
@@ -299,8 +299,8 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
         }
         producer.compression().map_err(|error| usage(format!("'--compression {given}': {error}")))?;
     }
-    if producer.codec == Codec::Zstd && producer.batch_bytes == ProducerOptions::default().batch_bytes {
-        producer.batch_bytes = ZSTD_BATCH_BYTES;
+    if producer.codec == Codec::Zstd {
+        producer.batch_bytes.get_or_insert(ZSTD_BATCH_BYTES);
     }
     if let Some(name) = &args.partitioner {
         producer.partitioner = name.parse().map_err(usage)?;

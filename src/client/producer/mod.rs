@@ -35,7 +35,7 @@ pub use transactions::TransactionError;
 use transactions::Transactions;
 
 use crate::cluster::Cluster;
-use crate::config::{Acks, ConfigError, ProducerOptions};
+use crate::config::{Acks, BATCH_BYTES, ConfigError, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 use crate::partitioner::PartitionChooser;
@@ -314,7 +314,7 @@ impl Producer {
     #[inline]
     fn is_full(&self, topic: TopicHandle, partition: usize, size: usize) -> bool {
         let Some(open) = &self.topics[topic.0].open[partition] else { return false };
-        let size_max = self.options.batch_bytes.min(self.options.request_bytes_max);
+        let size_max = self.options.batch_bytes.unwrap_or(BATCH_BYTES).min(self.options.request_bytes_max);
         open.builder.size_estimate() + size > size_max
             || open.builder.record_count() as usize >= self.options.batch_records_max
     }

@@ -206,7 +206,7 @@ async fn connect_with(model: &Arc<Mutex<Model>>, options: ClientOptions) -> Clus
 }
 
 fn options() -> ProducerOptions {
-    ProducerOptions { batch_bytes: 400, ..Default::default() }
+    ProducerOptions { batch_bytes: Some(400), ..Default::default() }
 }
 
 /// Appends `count` records, each with its tag as value, partitioned by key. Returns the delivery reports by tag.
@@ -352,7 +352,7 @@ async fn a_batch_that_is_too_large_for_the_topic_is_split_and_delivered() {
     let model = Model::new(1, 0, 1);
     model.lock().largest_batch = 300;
     for codec in [klamm_record::Codec::None, klamm_record::Codec::Zstd] {
-        let options = ProducerOptions { batch_bytes: 60_000, codec, ..Default::default() };
+        let options = ProducerOptions { batch_bytes: Some(60_000), codec, ..Default::default() };
         let reported = produce(&model, options, 1_000).await;
         assert!(reported.values().all(|(_, end)| end.is_ok()), "{codec}");
     }
