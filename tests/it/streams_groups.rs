@@ -14,9 +14,11 @@ use klamm_protocol::messages::streams_group_heartbeat_request::{
 use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
 use klamm_protocol::messages::streams_group_topology_description_update_request::StreamsGroupTopologyDescriptionUpdateRequest;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
+use serde_json::json;
 
 use crate::harness::{Client, TestBroker, name_of};
 use crate::quorum_nodes::nodes::eventually;
+use crate::serving::{klamm, run};
 use crate::{groups, metrics};
 
 pub const NO_DELAYS: [(&str, &str); 3] = [
@@ -237,4 +239,25 @@ async fn a_protocol_is_served_only_while_its_feature_and_the_configuration_enabl
     broker.set(&[("group.coordinator.rebalance.protocols", "classic")]);
     broker.restart().await;
     assert_eq!(codes_of_both_protocols(&mut broker.connect()).await, [OFF; 4]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_groups_command_shows_the_tasks_from_a_broker_and_from_its_directory() {
+    let (broker, mut client) = broker(&[]).await;
+    let address = broker.node().ready().listeners[0].to_string();
+    let shown = |group: &str| {
+        [["-b", &address], ["-d", broker.dir().to_str().unwrap()]].map(|place| {
+            run(klamm().args(["groups", "describe", group, "--json"]).args(place)).json().remove(0)
+        })
+    };
+    until(|| broker.connect(), &join("g"), "tasks").await;
+    for group in shown("g") {
+        assert_eq!((&group["type"], &group["state"]), (&json!("streams"), &json!("Stable")), "{group}");
+        assert_eq!(group["members"][0]["active_tasks"], json!({"0": [0, 1]}));
+        assert_eq!(group["members"][0]["assignment"], json!({"t": [0, 1]}));
+    }
+    let mut without_source = join("waiting");
+    without_source.topology.as_mut().unwrap().subtopologies[0].source_topics = vec!["missing".into()];
+    client.ask(1, &without_source).await;
+    assert_eq!(shown("waiting").map(|group| group["state"].clone()), ["NotReady"; 2]);
 }

@@ -1,4 +1,4 @@
-//! `klamm groups`: consumer and share groups, their members and lag, and resetting or deleting their offsets.
+//! `klamm groups`: consumer, share and streams groups, their members and lag, and resetting or deleting offsets.
 
 mod blocked;
 mod csv;
@@ -17,7 +17,7 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 pub use offsets_file::parse_file as read_offsets;
 
-/// List and describe consumer and share groups, monitor their lag, and reset or delete their offsets.
+/// List and describe consumer, share and streams groups, monitor their lag, and reset or delete their offsets.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

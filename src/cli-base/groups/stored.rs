@@ -236,6 +236,8 @@ impl StoredGroups {
             GroupRecord::StreamsGroupMetadata(key, value) => {
                 let group = self.group(&key.group_id);
                 (group.is_streams, group.epoch) = (value.is_some(), value.as_ref().map(|value| value.epoch));
+                group.streams.is_ready =
+                    value.as_ref().is_some_and(|value| value.validated_topology_epoch >= 0);
                 return;
             }
             GroupRecord::StreamsGroupTargetAssignmentMetadata(key, value) => {
@@ -324,7 +326,11 @@ impl StoredGroup {
             Some(_) => !self.members.is_empty(),
             None => self.classic.as_ref().is_some_and(|classic| !classic.members.is_empty()),
         };
-        if has_members { "Stable" } else { "Empty" }
+        match has_members {
+            true if self.is_streams && !self.streams.is_ready => "NotReady",
+            true => "Stable",
+            false => "Empty",
+        }
     }
 }
 

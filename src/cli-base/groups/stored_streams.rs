@@ -10,6 +10,8 @@ use super::view::{MemberView, Tasks};
 
 #[derive(Debug, Default)]
 pub(super) struct StoredStreams {
+    /// Whether the coordinator has found all topics of the topology.
+    pub(super) is_ready: bool,
     inputs: Inputs,
     members: BTreeMap<String, MemberView>,
 }
