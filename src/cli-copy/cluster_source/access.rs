@@ -55,7 +55,7 @@ fn or_omitted<T>(
     Ok(None)
 }
 
-async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
+pub async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
     let request = DescribeAclsRequest {
         resource_type_filter: ANY,
         resource_name_filter: None,
@@ -86,7 +86,7 @@ async fn read_acls(cluster: &Cluster) -> anyhow::Result<Vec<Acl>> {
     Ok(acls)
 }
 
-async fn read_quotas(cluster: &Cluster) -> anyhow::Result<Vec<Quota>> {
+pub async fn read_quotas(cluster: &Cluster) -> anyhow::Result<Vec<Quota>> {
     let found = quotas::list(cluster, None).await?.into_iter();
     Ok(found
         .map(|(entity, values)| Quota { entity: entity.parts().iter().cloned().collect(), values })

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_cli_base::denial::not_authorized_message;
 use klamm_cli_base::groups::requests::concurrently;
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, Topics};
 use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::topics::{RESOURCES_PER_REQUEST, describe_configs};
@@ -18,6 +21,8 @@ const COORDINATOR_WAIT: Duration = Duration::from_secs(15);
 /// The resource type and the `ConfigSource` of a group's settings.
 const GROUP_RESOURCE: i8 = 32;
 const FROM_GROUP: i8 = 8;
+/// The versions of Metadata that tell a client's operations on the cluster. Kafka 2.4 has no DescribeCluster.
+const WITH_CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 
 type Offsets = Vec<(TopicPartition, Result<Committed, ErrorCode>)>;
 
@@ -80,6 +85,11 @@ impl Attempt {
                     .into(),
             );
         }
+        if hides_groups(cluster).await? {
+            let denial = not_authorized_message(cluster.options(), "describe", "cluster");
+            let why = format!("brokers list only those that the client may describe, since {denial}");
+            self.omissions.push(Omission::warning(OmissionKind::Group, "", why));
+        }
         let listed = concurrently(metadata.brokers.keys().copied(), |broker| list(cluster.clone(), broker));
         for listed in listed.await {
             let listed = listed.unwrap_or_else(|error| {
@@ -107,6 +117,24 @@ impl Attempt {
         self.may_improve |= error.is_retriable() || matches!(error, ClientError::NoSuchBroker(_));
         self.omissions.push(Omission::failure(OmissionKind::Group, group, error));
     }
+}
+
+/// Without DESCRIBE on the cluster, ListGroups leaves groups out and reports no error.
+async fn hides_groups(cluster: &Cluster) -> Result<bool, ClientError> {
+    let connection = cluster.any_connection().await?;
+    let version = connection.version_of::<MetadataRequest>(*WITH_CLUSTER_OPERATIONS.end())?;
+    if !WITH_CLUSTER_OPERATIONS.contains(&version) {
+        return Ok(false);
+    }
+    let request = MetadataRequest {
+        topics: Some(Vec::new()),
+        include_cluster_authorized_operations: true,
+        ..Default::default()
+    };
+    let response = connection.start(&request, version, cluster.options().request_timeout)?.answer().await?;
+    // A broker that does not tell sends a negative number.
+    let operations = response.cluster_authorized_operations;
+    Ok(operations >= 0 && operations & (1 << Operation::Describe.id()) == 0)
 }
 
 async fn list(cluster: Cluster, broker: BrokerId) -> Result<Listed, ClientError> {

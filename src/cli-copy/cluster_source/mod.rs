@@ -15,6 +15,7 @@ use klamm_client::{Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_types::{Boxed, BrokerId, TopicPartition};
 use parking_lot::Mutex;
 
+pub use self::access::{read_acls, read_quotas};
 use crate::copier::{Cursor, Description, Fault, Read, ReadLimits, Selection, Source};
 
 pub struct ClusterSource {

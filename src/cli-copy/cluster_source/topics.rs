@@ -38,7 +38,7 @@ const RETENTION_MS_DEFAULT: &str = "604800000";
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;
 
-/// The topics of `metadata` that are selected. Those that are named but missing are omissions.
+/// The topics of `metadata` that are selected. Names and patterns that match nothing are omissions.
 pub(super) async fn select(
     cluster: &Cluster,
     metadata: &ClusterMetadata,
@@ -71,7 +71,7 @@ pub(super) async fn select(
     }
     let names: Vec<&TopicName> = selected.iter().map(|(name, _)| name).collect();
     for pattern in selection.unmatched(&names) {
-        omissions.push(Omission::warning(OmissionKind::Topic, pattern, "no topic of the source matches it"));
+        omissions.push(Omission::failure(OmissionKind::Topic, pattern, "no topic of the source matches it"));
     }
     Ok(selected)
 }

@@ -7,6 +7,7 @@ pub mod groups;
 mod last_batches;
 pub mod replication;
 pub mod settings;
+mod surplus;
 mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,6 +80,8 @@ pub struct ClusterTarget {
     groups_checked_at: Duration,
     /// The ACLs and quotas as they were last stored, and what the target did not take.
     access: (Access, Vec<Omission>),
+    /// The ACLs and quotas that only the target had in the first round. Later removals follow the source.
+    surplus: Option<Vec<Omission>>,
 }
 
 impl ClusterTarget {
@@ -94,6 +97,7 @@ impl ClusterTarget {
             leader_epochs: BTreeMap::new(),
             groups: BTreeMap::new(),
             access: Default::default(),
+            surplus: None,
         })
     }
 
@@ -252,6 +256,9 @@ impl ClusterTarget {
 
     async fn store_access(&mut self, description: &Description) -> anyhow::Result<Vec<Omission>> {
         let (scope, (earlier, omissions)) = (self.topics.options.access, &mut self.access);
+        if self.surplus.is_none() {
+            self.surplus = Some(surplus::find(&self.topics.cluster, description, scope).await?);
+        }
         if scope == Scope::Topics {
             // A topic that is no longer copied, as after its promotion, keeps its ACLs.
             earlier.acls.retain(|acl| description.topic(&acl.resource_name).is_some());
@@ -263,7 +270,7 @@ impl ClusterTarget {
                 *earlier = wanted;
             }
         }
-        Ok(omissions.clone())
+        Ok(omissions.iter().chain(self.surplus.iter().flatten()).cloned().collect())
     }
 }
 

@@ -171,6 +171,8 @@ pub enum OmissionKind {
     User,
     /// Tombstones and transaction markers that the source may have removed before they were copied.
     Tombstones,
+    /// An ACL or a quota that only the target has, and that the source may have removed.
+    Removal,
 }
 
 impl Omission {
@@ -181,6 +183,12 @@ impl Omission {
     pub fn failure(kind: OmissionKind, name: impl fmt::Display, reason: impl fmt::Display) -> Self {
         Self { is_failure: true, ..Self::warning(kind, name, reason) }
     }
+
+    /// Whether it says that brokers list only the groups that the client may describe.
+    #[must_use]
+    pub fn is_of_hidden_groups(&self) -> bool {
+        self.kind == OmissionKind::Group && self.name.is_empty() && !self.is_failure
+    }
 }
 
 impl fmt::Display for Omission {
@@ -188,6 +196,10 @@ impl fmt::Display for Omission {
         let noun = match self.kind {
             OmissionKind::Topic => "topic",
             OmissionKind::Setting => "setting",
+            OmissionKind::Group if self.is_of_hidden_groups() => {
+                return write!(f, "groups may be missing: {}", self.reason);
+            }
+            OmissionKind::Removal => return write!(f, "{}: {}", self.name, self.reason),
             OmissionKind::Group => "group",
             OmissionKind::GroupSettings => "group setting",
             OmissionKind::TopicSettings => {

@@ -36,7 +36,19 @@ impl Selection {
             true => !name.starts_with(RESERVED_PREFIX),
             false => name == SCHEMAS_TOPIC || self.names(topic),
         };
-        is_wanted && !topic.is_internal() && !self.exclude.iter().any(|pattern| matches(pattern, name))
+        is_wanted && !topic.is_internal() && !self.excludes(topic)
+    }
+
+    #[must_use]
+    pub fn excludes(&self, topic: &TopicName) -> bool {
+        self.exclude.iter().any(|pattern| matches(pattern, topic.as_str()))
+    }
+
+    /// These topics and no others, not even the schemas.
+    pub fn exactly<'a>(topics: impl Iterator<Item = &'a TopicName>) -> Self {
+        let topics: Vec<String> = topics.map(ToString::to_string).collect();
+        let exclude = [SCHEMAS_TOPIC.to_owned()].into_iter().filter(|name| !topics.contains(name)).collect();
+        Self { topics, exclude }
     }
 
     /// Whether one of [`Self::topics`] matches.

@@ -1,13 +1,182 @@
-//! Finds the offsets at which two clusters' topics parted, from the promotions that either of them has recorded.
+//! Plans a fail-back. Two clusters' topics parted at the promotions that either of them has recorded.
 
-use klamm_client::mirror::{MirrorTopic, Promotion};
+use std::collections::BTreeMap;
+use std::io;
+
+use klamm_cli_base::output::{Output, Table};
+use klamm_client::Cluster;
+use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
+use klamm_types::{TopicName, TopicPartition, Uuid};
+use serde::Serialize;
+
+use super::readiness::offset_in;
+use super::status::{cell, partitions_of};
+use super::survey;
+use super::target::describe;
+use crate::cluster_target::is_copy_of;
+use crate::copier::{Description, Group, GroupOffset, Selection};
+
+#[derive(Default)]
+pub(super) struct FailBack {
+    pub(super) topics: Vec<Demotion>,
+    /// The target's groups whose offsets in these topics change, as they are now.
+    pub(super) groups: Vec<Group>,
+    /// The offset at which each partition is cut.
+    pub(super) ends: BTreeMap<TopicPartition, i64>,
+    rows: Vec<Row>,
+}
+
+/// A writable topic of the target that shares its past with the source's.
+#[derive(Clone)]
+pub(super) struct Demotion {
+    pub(super) name: TopicName,
+    pub(super) id: Uuid,
+    pub(super) source: MirrorSource,
+    pub(super) source_partitions: usize,
+    /// Whether the target's topic was promoted last, and so is presumably the one in use.
+    undoes_promotion: bool,
+}
+
+#[derive(Serialize)]
+struct Row {
+    topic: String,
+    partition: i32,
+    cut_at_offset: i64,
+    /// `None` while the partition has no leader.
+    end_offset: Option<i64>,
+    /// The number of offsets that are cut.
+    cut: Option<i64>,
+    /// The number of groups whose offset changes.
+    groups: usize,
+}
+
+impl FailBack {
+    /// Changes nothing.
+    pub(super) async fn plan(
+        (target, source): (&Cluster, &Cluster),
+        selection: &Selection,
+    ) -> anyhow::Result<Self> {
+        let in_source = survey(source, selection).await?;
+        let mut plan = Self::default();
+        plan.find_topics((target, source), &in_source).await?;
+        if plan.topics.is_empty() {
+            return Ok(plan);
+        }
+        let in_target = survey(target, &Selection::exactly(plan.topics.iter().map(|it| &it.name))).await?;
+        let mut moved: BTreeMap<TopicPartition, usize> = BTreeMap::new();
+        for group in &in_target.groups {
+            let moves = |it: &&GroupOffset| {
+                offset_in(&in_source, &group.name, it).unwrap_or_else(|| plan.kept_of(it)) != it.offset
+            };
+            let partitions: Vec<_> =
+                group.offsets.iter().filter(moves).map(GroupOffset::topic_partition).collect();
+            if !partitions.is_empty() {
+                plan.groups.push(group.clone());
+            }
+            for partition in partitions {
+                *moved.entry(partition).or_default() += 1;
+            }
+        }
+        for (partition, &cut_at_offset) in &plan.ends {
+            let end_offset = in_target.bounds(partition).map(|bounds| bounds.end);
+            plan.rows.push(Row {
+                topic: partition.topic.to_string(),
+                partition: partition.partition,
+                cut_at_offset,
+                end_offset,
+                cut: end_offset.map(|end| (end - cut_at_offset).max(0)),
+                groups: moved.get(partition).copied().unwrap_or(0),
+            });
+        }
+        Ok(plan)
+    }
+
+    async fn find_topics(
+        &mut self,
+        (target, source): (&Cluster, &Cluster),
+        description: &Description,
+    ) -> anyhow::Result<()> {
+        let names = || description.topics.iter().map(|topic| &topic.name);
+        let in_target = describe(&Mirrors::new(target.clone()), names()).await?;
+        let of_source = Mirrors::new(source.clone());
+        let in_source = match of_source.obstacle().await? {
+            None => describe(&of_source, names()).await?,
+            Some(_) => BTreeMap::new(),
+        };
+        let source_id = description.cluster_id.clone().unwrap_or_default();
+        let target_id = target.latest().cluster_id.clone().unwrap_or_default();
+        for topic in &description.topics {
+            let name = topic.name.as_str();
+            let Some(present) = in_target.get(name).filter(|it| !it.state.is_read_only()) else { continue };
+            let origin = MirrorSource {
+                cluster_id: source_id.clone(),
+                topic: name.to_owned(),
+                topic_id: topic.id.unwrap_or_default(),
+            };
+            let from = Side { cluster_id: &source_id, topic: in_source.get(name) };
+            let to = Side { cluster_id: &target_id, topic: Some(present) };
+            let is_related = topic.id == Some(present.id) || is_copy_of(present, &origin);
+            let Some(ends) = shared_ends(from, to).filter(|_| is_related) else { continue };
+            self.ends.extend(partitions_of(&topic.name, ends.len()).zip(ends));
+            let epoch = |promotion: Option<&Promotion>| promotion.map(|promotion| promotion.leader_epoch);
+            self.topics.push(Demotion {
+                name: topic.name.clone(),
+                id: present.id,
+                source: origin,
+                source_partitions: topic.partitions.len(),
+                undoes_promotion: epoch(to.promotion(0, &from)) > epoch(from.promotion(0, &to)),
+            });
+        }
+        Ok(())
+    }
+
+    /// The part of a committed offset that the cut leaves.
+    fn kept_of(&self, committed: &GroupOffset) -> i64 {
+        self.ends.get(&committed.topic_partition()).map_or(committed.offset, |end| committed.offset.min(*end))
+    }
+
+    /// The offsets beyond the cuts, moved back to them. A group would otherwise skip the records that come next.
+    pub(super) fn rewound_groups(&self) -> Vec<Group> {
+        let rewound = |it: &GroupOffset| {
+            let offset = self.kept_of(it);
+            (offset < it.offset).then(|| GroupOffset { offset, leader_epoch: None, ..it.clone() })
+        };
+        let group =
+            |it: &Group| Group { offsets: it.offsets.iter().filter_map(rewound).collect(), ..it.clone() };
+        self.groups.iter().map(group).collect()
+    }
+
+    /// In the wrong direction, such a fail-back would take the cluster that is in use out of service.
+    pub(super) fn needs_consent(&self) -> bool {
+        self.topics.iter().any(|topic| topic.undoes_promotion)
+            || self.rows.iter().any(|row| row.cut != Some(0))
+    }
+
+    pub(super) fn print(&self, json: bool, output: &mut Output) -> io::Result<()> {
+        if json {
+            return self.rows.iter().try_for_each(|row| output.json(row));
+        }
+        let mut table = Table::new(["TOPIC", ">PARTITION", ">CUT-AT", ">END", ">CUT", ">GROUPS-MOVED"]);
+        for row in &self.rows {
+            table.row([
+                row.topic.clone(),
+                row.partition.to_string(),
+                row.cut_at_offset.to_string(),
+                cell(row.end_offset),
+                cell(row.cut),
+                row.groups.to_string(),
+            ]);
+        }
+        output.table(&table)
+    }
+}
 
 /// One cluster's topic.
 #[derive(Clone, Copy)]
-pub(super) struct Side<'a> {
-    pub(super) cluster_id: &'a str,
+struct Side<'a> {
+    cluster_id: &'a str,
     /// `None` if the cluster is not klamm.
-    pub(super) topic: Option<&'a MirrorTopic>,
+    topic: Option<&'a MirrorTopic>,
 }
 
 impl Side<'_> {
@@ -20,7 +189,7 @@ impl Side<'_> {
 
 /// For each of the target's partitions, the offset up to which it equals the source. `None` if neither topic was promoted
 /// as a copy of the other.
-pub(super) fn shared_ends(source: Side<'_>, target: Side<'_>) -> Option<Vec<i64>> {
+fn shared_ends(source: Side<'_>, target: Side<'_>) -> Option<Vec<i64>> {
     // A promotion raises the epoch above all that were copied, so the later one has the higher epoch.
     let latest = |partition| {
         let both =
@@ -34,8 +203,8 @@ pub(super) fn shared_ends(source: Side<'_>, target: Side<'_>) -> Option<Vec<i64>
 
 #[cfg(test)]
 mod tests {
-    use klamm_client::mirror::{MirrorPartition, MirrorSource, MirrorState};
-    use klamm_types::{LeaderEpoch, Offset, Uuid};
+    use klamm_client::mirror::{MirrorPartition, MirrorState};
+    use klamm_types::{LeaderEpoch, Offset};
 
     use super::*;
 

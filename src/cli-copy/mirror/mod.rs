@@ -2,23 +2,25 @@
 
 mod fail_back;
 mod promote;
+mod readiness;
 mod run;
 mod saved;
 mod status;
 mod target;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_client::mirror::{MirrorTopic, Mirrors};
-use klamm_client::{ClientOptions, Cluster};
+use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
 use klamm_types::TopicName;
 
-use crate::copier::Selection;
+use crate::cluster_source::ClusterSource;
+use crate::copier::{Description, OmissionKind, Selection, Source as _};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///
@@ -32,7 +34,7 @@ Examples:
   klamm mirror status --from @main -b @standby
   klamm mirror promote --from @main -b @standby --execute    # planned
   klamm mirror promote -b @standby --force --execute         # the source is lost
-  klamm mirror run --from @standby -b @main --fail-back")]
+  klamm mirror run --from @standby -b @main --fail-back --once")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -69,12 +71,37 @@ struct Clusters {
 }
 
 impl Clusters {
-    async fn source(&self, output: &mut Output) -> anyhow::Result<Option<Cluster>> {
+    async fn source(&self, target: &Cluster, output: &mut Output) -> anyhow::Result<Option<Cluster>> {
         let Some(from) = &self.from else { return Ok(None) };
+        // A host may have the name of some directory.
+        let path = Path::new(from);
+        if path.is_dir() && (from.contains('/') || path.join("meta.properties").exists()) {
+            return Err(usage(format!(
+                "'--from' takes a running cluster, but {from} is a directory; 'klamm restore' copies a backup or a \
+                 log directory into a cluster"
+            )));
+        }
         let properties = ClientProperties::of_second_cluster("--from-config", self.from_config.as_deref())?;
         let connection =
             Connection { bootstrap: Some(from.clone()), dir: None, timeout: self.target.timeout, properties };
-        connection.cluster(output).await.context("cannot connect to the source").map(Some)
+        let source = connection.cluster(output).await.map_err(|error| {
+            let is_insecure = matches!(
+                error.downcast_ref(),
+                Some(ClientError::Connection(ConnectionError::Login { .. } | ConnectionError::Security { .. }))
+            );
+            error.context(match is_insecure && !from.starts_with('@') {
+                true => "cannot connect to the source, whose client properties come only from '--from-config FILE'",
+                false => "cannot connect to the source",
+            })
+        })?;
+        match source.latest().cluster_id.clone() {
+            Some(id) if target.latest().cluster_id.as_ref() == Some(&id) => {
+                bail!(
+                    "'--from' and '-b' are the same cluster, {id}; a mirror needs two clusters with different IDs"
+                )
+            }
+            _ => Ok(Some(source)),
+        }
     }
 
     async fn target(&self, output: &mut Output) -> anyhow::Result<Cluster> {
@@ -95,18 +122,19 @@ impl Clusters {
 }
 
 /// The topics of the target that are or were copies, sorted. With `source`, only those of that cluster. Fails if a topic
-/// that `patterns` names is not among them.
+/// that `selection` names is not among them.
 async fn copies(
     target: &Cluster,
     source: Option<&Cluster>,
-    patterns: &[String],
+    selection: &Selection,
 ) -> anyhow::Result<Vec<(TopicName, MirrorTopic)>> {
-    let selection = Selection { topics: patterns.to_vec(), exclude: Vec::new() };
     let source_id = source.map(|source| source.latest().cluster_id.clone().unwrap_or_default());
     let all = Mirrors::new(target.clone()).describe(None).await?.into_iter();
     let mut found: Vec<_> =
         all.filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, topic))).collect();
-    found.retain(|(name, _)| patterns.is_empty() || selection.names(name));
+    found.retain(|(name, _)| {
+        (selection.topics.is_empty() || selection.names(name)) && !selection.excludes(name)
+    });
     found.sort_by(|(one, _), (other, _)| one.cmp(other));
     for name in selection.named() {
         let Some((_, topic)) = found.iter().find(|(found, _)| *found == name) else {
@@ -121,4 +149,40 @@ async fn copies(
     }
     found.retain(|(_, topic)| source_id.as_ref().is_none_or(|id| *id == topic.source.cluster_id));
     Ok(found)
+}
+
+/// The selected topics that the source has now.
+async fn source_topics(source: &Cluster, selection: &Selection) -> Result<Vec<TopicName>, ClientError> {
+    let metadata = source.metadata(Topics::All).await?;
+    let names = metadata.topics.keys().filter_map(|name| TopicName::new(name).ok());
+    Ok(names.filter(|name| selection.includes(name)).collect())
+}
+
+/// A message for each selected topic of the source that the target has no copy of.
+async fn unmirrored(
+    target: &Cluster,
+    source: &Cluster,
+    selection: &Selection,
+) -> anyhow::Result<Vec<String>> {
+    let copies = copies(target, Some(source), selection).await?;
+    let mut names = source_topics(source, selection).await?;
+    names.retain(|name| selection.topics.is_empty() || selection.names(name));
+    names.retain(|name| copies.binary_search_by(|(copied, _)| copied.cmp(name)).is_err());
+    let message = |name: &TopicName| {
+        format!(
+            "topic {name} of the source has no mirror; copy it with 'klamm mirror run', or leave it out with \
+             '--exclude' or by naming the other topics"
+        )
+    };
+    Ok(names.iter().map(message).collect())
+}
+
+/// The bounds and the groups of some topics, of which there is at least one. Fails if a group cannot be read.
+async fn survey(cluster: &Cluster, topics: &Selection) -> anyhow::Result<Description> {
+    let description = ClusterSource::new(cluster.clone(), topics.clone()).without_access().describe().await?;
+    let mut omissions = description.omissions.iter();
+    if let Some(failed) = omissions.find(|it| it.is_failure && it.kind == OmissionKind::Group) {
+        bail!("cannot read the groups of {}: {} {}", cluster.bootstrap(), failed.name, failed.reason);
+    }
+    Ok(description)
 }

@@ -13,14 +13,15 @@ use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
 use serde::Serialize;
 
+use super::readiness::stranded_groups;
 use super::status::{cell, partitions_of, report_errors, statuses};
 use super::target::MirrorTarget;
-use super::{Clusters, copies};
+use super::{Clusters, copies, unmirrored};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::Scope;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, Report, SCHEMAS_TOPIC, Selection, Source, parse_pattern};
+use crate::copier::{self, OmissionKind, Report, Selection, Source, parse_pattern};
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
 const QUIET: Duration = Duration::from_secs(1);
@@ -31,7 +32,8 @@ const FORCED_PATIENCE: Duration = Duration::from_secs(5);
 ///
 /// A planned promotion needs --from, and the source's producers and consumers have to be stopped. It copies the
 /// remaining records and group offsets itself, and waits until the lag is 0, nothing more arrives and no transaction is
-/// open. With --force it does not wait, and lists the open transactions that it aborts.
+/// open. It promotes nothing if a selected topic of the source has no mirror, or if a group's offsets cannot be copied.
+/// With --force it does not wait, and lists the open transactions that it aborts.
 ///
 /// A promotion raises the leader epochs and the next producer ID above those in the copy. If it is interrupted, run it
 /// again.
@@ -46,7 +48,11 @@ pub(super) struct Args {
     #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
     topics: Vec<String>,
 
-    /// Promote even if records are missing or transactions are open; with --from, first copy what can be read
+    /// Leave out these topics, in which * matches any text
+    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
+    exclude: Vec<String>,
+
+    /// Promote even if records, topics or group offsets are missing or transactions are open; with --from, first copy what can be read
     #[arg(long, required_unless_present = "from")]
     force: bool,
 
@@ -64,6 +70,12 @@ pub(super) struct Args {
 
     #[command(flatten)]
     clusters: Clusters,
+}
+
+impl Args {
+    fn selection(&self) -> Selection {
+        Selection { topics: self.topics.clone(), exclude: self.exclude.clone() }
+    }
 }
 
 type Topics = Vec<(TopicName, MirrorTopic)>;
@@ -96,10 +108,10 @@ impl From<&MirrorTransaction> for Transaction {
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     copier::block_on(async {
         let target = args.clusters.target(output).await?;
-        let source = match args.clusters.source(output).await {
+        let source = match args.clusters.source(&target, output).await {
             // Without the source's cluster ID, the mirrors of other sources could be taken for its own.
             Err(error) if args.force && error.is::<ClientError>() => {
-                ensure_one_source(&target, &args.topics)
+                ensure_one_source(&target, &args.selection())
                     .await
                     .map_err(|why| error.context(why).context(UNREACHABLE))?;
                 output.warn("the source cannot be reached, so nothing more is copied");
@@ -107,7 +119,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
             source => source?,
         };
-        let topics = promotable(copies(&target, source.as_ref(), &args.topics).await?, args)?;
+        let topics = promotable(copies(&target, source.as_ref(), &args.selection()).await?, args)?;
         if !args.execute {
             return plan(args, (&target, source.as_ref()), &topics, output).await;
         }
@@ -116,14 +128,16 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
+const INCOMPLETE: &str =
+    "nothing is promoted, because the copy is incomplete; '--force' promotes what the target has";
 const UNREACHABLE: &str = "name the topics to promote";
 
-async fn ensure_one_source(target: &Cluster, patterns: &[String]) -> Result<(), String> {
-    let topics = copies(target, None, patterns).await.map_err(|error| in_one_line(&error))?;
+async fn ensure_one_source(target: &Cluster, selection: &Selection) -> Result<(), String> {
+    let topics = copies(target, None, selection).await.map_err(|error| in_one_line(&error))?;
     let mut sources =
         topics.iter().filter(|(_, it)| it.state == MirrorState::Mirror).map(|(_, it)| &it.source.cluster_id);
     let first = sources.next();
-    match patterns.is_empty() && sources.any(|source| Some(source) != first) {
+    match selection.topics.is_empty() && sources.any(|source| Some(source) != first) {
         true => Err("the target has mirrors of several clusters".to_owned()),
         false => Ok(()),
     }
@@ -148,6 +162,41 @@ fn promotable(mut topics: Topics, args: &Args) -> anyhow::Result<Topics> {
     Ok(topics)
 }
 
+/// The topics that are still mirrors, if there are any.
+fn mirrors_of(topics: &Topics) -> Option<Selection> {
+    let mirrors = topics.iter().filter(|(_, topic)| topic.state == MirrorState::Mirror);
+    Some(Selection::exactly(mirrors.map(|(name, _)| name))).filter(|selection| !selection.topics.is_empty())
+}
+
+/// Prints the topics and the groups that would be left behind. Returns whether they prevent the promotion.
+async fn report_left_behind(
+    args: &Args,
+    (target, source): (&Cluster, Option<&Cluster>),
+    topics: &Topics,
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    let Some(source) = source else { return Ok(false) };
+    let found = async {
+        let mut messages = unmirrored(target, source, &args.selection()).await?;
+        // A forced promotion does not wait for coordinators. Its copy lists the groups that it cannot store.
+        if let Some(mirrors) = mirrors_of(topics).filter(|_| !args.force) {
+            messages.extend(stranded_groups((target, source), &mirrors).await?);
+        }
+        anyhow::Ok(messages)
+    };
+    let messages = match found.await {
+        Err(error) if args.force => vec![in_one_line(&error)],
+        found => found?,
+    };
+    for message in &messages {
+        match args.force {
+            true => output.warn(message),
+            false => output.error(message),
+        }
+    }
+    Ok(!args.force && !messages.is_empty())
+}
+
 async fn plan(
     args: &Args,
     (target, source): (&Cluster, Option<&Cluster>),
@@ -166,6 +215,9 @@ async fn plan(
     });
     print(&rows.collect::<Vec<_>>(), args, output)?;
     let has_errors = report_errors(&statuses, output);
+    if report_left_behind(args, (target, source), topics, output).await? {
+        bail!(INCOMPLETE);
+    }
     output.info("nothing was changed: add --execute to promote these topics");
     Ok(Exit::failed_if(has_errors && !args.force))
 }
@@ -221,6 +273,7 @@ fn print(rows: &[Row], args: &Args, output: &mut Output) -> std::io::Result<()> 
 struct Promotion<'a> {
     args: &'a Args,
     target: Cluster,
+    source_cluster: Option<Cluster>,
     /// Limited to the topics that are still mirrors; `None` if there are none.
     source: Option<Arc<ClusterSource>>,
     topics: Topics,
@@ -228,24 +281,35 @@ struct Promotion<'a> {
 
 impl<'a> Promotion<'a> {
     fn new(args: &'a Args, target: Cluster, source: Option<Cluster>, topics: Topics) -> Self {
-        let mirrors = topics.iter().filter(|(_, topic)| topic.state == MirrorState::Mirror);
-        let names: Vec<String> = mirrors.map(|(_, topic)| topic.name.clone()).collect();
-        let exclude = [SCHEMAS_TOPIC.to_owned()].into_iter().filter(|name| !names.contains(name)).collect();
-        let source = source.filter(|_| !names.is_empty());
-        let selection = Selection { topics: names, exclude };
-        let source = source.map(|source| Arc::new(ClusterSource::new(source, selection).without_access()));
-        Self { args, target, source, topics }
+        let source_cluster = source.clone();
+        let source = source.zip(mirrors_of(&topics));
+        let source =
+            source.map(|(source, mirrors)| Arc::new(ClusterSource::new(source, mirrors).without_access()));
+        Self { args, target, source_cluster, source, topics }
+    }
+
+    async fn ensure_nothing_is_left(&self, output: &mut Output) -> anyhow::Result<()> {
+        let clusters = (&self.target, self.source_cluster.as_ref());
+        if report_left_behind(self.args, clusters, &self.topics, output).await? {
+            bail!(INCOMPLETE);
+        }
+        Ok(())
     }
 
     async fn execute(mut self, output: &mut Output) -> anyhow::Result<Exit> {
         let mut exit = Exit::Done;
+        self.ensure_nothing_is_left(output).await?;
         match self.source.clone() {
             Some(source) if self.args.force => match self.copy(&source, FORCED_PATIENCE, output).await {
                 Ok(report) if report.interrupted => return Ok(Exit::Interrupted),
                 Ok(_) => {}
                 Err(error) => output.warn(format_args!("nothing more is copied: {}", in_one_line(&error))),
             },
-            Some(source) => exit = self.catch_up(&source, output).await?,
+            Some(source) => {
+                exit = self.catch_up(&source, output).await?;
+                // Topics and members may have appeared during the wait.
+                self.ensure_nothing_is_left(output).await?;
+            }
             None => {}
         }
         let mirrors = Mirrors::new(self.target.clone());
@@ -277,7 +341,7 @@ impl<'a> Promotion<'a> {
         for (name, lag) in lags.iter().filter(|(_, lag)| **lag > 0 && !self.args.force) {
             output.error(format_args!(
                 "topic {name}: {} arrived in the source during the promotion, and the target does not have them; 'klamm \
-                 mirror run --fail-back' with the same clusters resumes the mirror",
+                 mirror run --fail-back --once' with the same clusters resumes the mirror",
                 plural(lag, "record")
             ));
             exit = Exit::Failed;
@@ -308,13 +372,14 @@ impl<'a> Promotion<'a> {
         let (mut previous, mut deadline, mut told) = (None, None, None);
         loop {
             let report = self.copy(source, self.target.options().api_timeout, output).await?;
+            // A mirror that follows only warns of a group that has members in the target.
+            let lacks_group =
+                report.omissions.iter().any(|it| it.kind == OmissionKind::Group && !it.name.is_empty());
             match report.exit(false) {
                 _ if report.interrupted => return Err(Exit::Interrupted.into()),
-                Exit::Done => {}
-                Exit::Damage => exit = Exit::Damage,
-                _ => bail!(
-                    "nothing is promoted, because the copy is incomplete; '--force' promotes what the target has"
-                ),
+                Exit::Done if !lacks_group => {}
+                Exit::Damage if !lacks_group => exit = Exit::Damage,
+                _ => bail!(INCOMPLETE),
             }
             let ends = report.partitions.iter().map(|one| (one.topic_partition(), one.source_end_offset));
             let ends: BTreeMap<TopicPartition, Option<i64>> = ends.collect();
@@ -406,8 +471,13 @@ impl<'a> Promotion<'a> {
             for group in &mut description.groups {
                 group.offsets.retain(|it| end(&it.topic_partition()).is_some_and(|end| it.offset <= end));
             }
-            // The last round has reported the groups that cannot be stored.
-            groups::commit(&self.target, description.groups, Existing::Advance).await;
+            let omissions = groups::commit(&self.target, description.groups, Existing::Advance).await;
+            for omission in omissions.iter().filter(|omission| omission.kind == OmissionKind::Group) {
+                output.warn(format_args!(
+                    "group {} could not be given the source's latest offsets, and may repeat records",
+                    omission.name
+                ));
+            }
         }
         lags
     }

@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::bail;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_types::parse_duration;
 
-use super::Clusters;
+use super::fail_back::FailBack;
 use super::target::MirrorTarget;
+use super::{Clusters, source_topics};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::{AccessArgs, Scope};
@@ -38,7 +40,7 @@ Examples:
   klamm mirror run --from @main -b @standby 'orders.*' payments --throttle 50MiB
   klamm mirror run --from kafka1:9093 --from-config kafka.properties -b standby:9093 -F standby.properties
   klamm mirror run --from @main -b @standby orders --once --cut    # after an unclean election
-  klamm mirror run --from @standby -b @main --fail-back"
+  klamm mirror run --from @standby -b @main --fail-back --once         # shows what it would cut"
 )]
 pub(super) struct Args {
     #[command(flatten)]
@@ -65,7 +67,12 @@ pub(super) struct Args {
     #[arg(long)]
     fail_back: bool,
 
-    /// Where the records are saved before they are cut
+    /// With --fail-back, proceed even if that cuts records or undoes a promotion of the target; without this, only
+    /// show the plan then
+    #[arg(long, requires_all = ["fail_back", "once"])]
+    execute: bool,
+
+    /// Where records are saved before they are cut, and group offsets before they are failed back
     #[arg(long, value_name = "DIR", default_value = "klamm-cut")]
     save_to: PathBuf,
 
@@ -91,7 +98,27 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             }
         });
         let target = target.await?;
-        let source = args.clusters.source(output).await?.ok_or_else(|| usage("'--from' is required"))?;
+        let source =
+            args.clusters.source(&target, output).await?.ok_or_else(|| usage("'--from' is required"))?;
+        if args.selection.topics.is_empty() && source_topics(&source, &args.selection).await?.is_empty() {
+            let message = "the source has no topics to copy; '--from' is the source, and '-b' the target";
+            if args.once {
+                bail!(message);
+            }
+            output.warn(message);
+        }
+        let fail_back = match args.fail_back {
+            true => FailBack::plan((&target, &source), &args.selection).await?,
+            false => FailBack::default(),
+        };
+        if fail_back.needs_consent() && !args.execute {
+            fail_back.print(args.copy.json, output)?;
+            bail!(
+                "nothing was changed: failing back makes these topics of {} read-only, and cuts what they have \
+                 received since the promotion; check the direction, and run it with '--once --execute'",
+                target.bootstrap()
+            );
+        }
         let options = Options {
             args: args.copy.clone(),
             follow: (!args.once).then_some(args.interval),
@@ -104,9 +131,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         if options.cuts_diverged {
             target.save_to(args.save_to.clone());
         }
-        if args.fail_back {
-            target.fail_back_from(source.clone());
-        }
+        target.fail_back(fail_back);
         let source = ClusterSource::new(source, args.selection.clone());
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
         let report = copier::copy(Arc::new(source), &mut target, &options, output).await?;

@@ -1,5 +1,6 @@
 //! Saves the batches that are about to be cut from a mirror, as a log directory that `klamm consume -d` reads.
 
+use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,17 +9,35 @@ use anyhow::{Context as _, bail};
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, OffsetReset,
 };
-use klamm_record::batches;
-use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably};
-use klamm_types::TopicPartition;
+use klamm_record::{BatchRef, batches};
+use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably, replace_file};
+
+use crate::copier::Group;
 
 const SEGMENT_BYTES_MAX: u64 = 1 << 30;
+const GROUPS_FILE: &str = "groups.json";
 
 /// Each run of the mirror saves into its own directory below this one, named after the time.
 pub(super) struct SaveDirectory {
     disk: Arc<RealDisk>,
     parent: PathBuf,
     name: String,
+}
+
+/// The end of one partition.
+pub(super) struct Saved {
+    /// The log directory.
+    pub(super) directory: PathBuf,
+    pub(super) has_batches: bool,
+    /// By producer ID, whether its first marker is a commit.
+    first_markers: BTreeMap<i64, bool>,
+}
+
+impl Saved {
+    /// Whether it commits the transaction that the producer may have begun before it.
+    pub(super) fn has_commit_of(&self, producer_id: i64) -> bool {
+        self.first_markers.get(&producer_id) == Some(&true)
+    }
 }
 
 struct Segment {
@@ -33,13 +52,64 @@ impl SaveDirectory {
         Self { disk: RealDisk::new(), parent, name: time.strftime("%Y%m%dT%H%M%SZ").to_string() }
     }
 
-    /// Writes and syncs the batches of `assignment`. Returns the log directory, or `None` if there are no batches.
-    pub(super) async fn save(
+    /// Writes and syncs the batches of `assignment`.
+    pub(super) async fn save(&self, cluster: &Cluster, assignment: Assignment) -> anyhow::Result<Saved> {
+        let directory = self.unused_for(&assignment.partition.to_string())?;
+        let mut first_markers = BTreeMap::new();
+        let note = |batch: &BatchRef<'_>| {
+            if batch.header.is_control() {
+                first_markers.entry(batch.header.producer_id.0).or_insert(!batch.is_abort_marker());
+            }
+            true
+        };
+        let has_batches = self.write(cluster, assignment, &directory, note).await?;
+        Ok(Saved { directory, has_batches, first_markers })
+    }
+
+    /// Adds the batches of transactions, given by producer ID and first offset, in front of those in `saved`.
+    pub(super) async fn add_transactions(
         &self,
         cluster: &Cluster,
         assignment: Assignment,
-    ) -> anyhow::Result<Option<PathBuf>> {
-        let directory = self.unused_for(&assignment.partition)?;
+        transactions: &BTreeMap<i64, i64>,
+        saved: &Saved,
+    ) -> anyhow::Result<()> {
+        let is_wanted = |batch: &BatchRef<'_>| {
+            transactions
+                .get(&batch.header.producer_id.0)
+                .is_some_and(|first| batch.header.base_offset.0 >= *first)
+        };
+        self.write(cluster, assignment, &saved.directory, is_wanted).await.map(drop)
+    }
+
+    /// Writes and syncs the offsets in the format of `klamm groups export`, and returns the file.
+    pub(super) fn save_groups(&self, groups: &[Group]) -> anyhow::Result<PathBuf> {
+        let mut lines = Vec::new();
+        for group in groups {
+            for it in &group.offsets {
+                let line = serde_json::json!({
+                    "group": group.name, "topic": it.topic.as_str(), "partition": it.partition, "offset": it.offset,
+                    "leader_epoch": it.leader_epoch.unwrap_or(-1), "metadata": it.metadata,
+                });
+                lines.push(format!("{line}\n"));
+            }
+        }
+        let directory = self.unused_for(GROUPS_FILE)?;
+        let (disk, file) = (self.disk.as_ref(), directory.join(GROUPS_FILE));
+        create_dir_durably(disk, &directory)
+            .and_then(|()| replace_file(disk, &file, lines.concat().as_bytes()))
+            .with_context(|| format!("nothing is failed back: cannot write {}", file.display()))?;
+        Ok(file)
+    }
+
+    /// Returns whether any batch was wanted.
+    async fn write(
+        &self,
+        cluster: &Cluster,
+        assignment: Assignment,
+        directory: &Path,
+        mut is_wanted: impl FnMut(&BatchRef<'_>) -> bool,
+    ) -> anyhow::Result<bool> {
         let folder = directory.join(assignment.partition.to_string());
         let options = ConsumerOptions {
             isolation: IsolationLevel::ReadUncommitted,
@@ -52,32 +122,38 @@ impl SaveDirectory {
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
-                    written(self.append(&folder, &mut segment, &fetched.batches))?;
+                    let wanted = batches(&fetched.batches).map_while(Result::ok).filter(&mut is_wanted);
+                    written(self.append(&folder, &mut segment, wanted))?;
                 }
                 ConsumerEvent::Failed(_, error) => bail!("cannot read the target: {error}"),
                 _ => {}
             }
         }
-        let Some(last) = segment else { return Ok(None) };
+        let Some(last) = segment else { return Ok(false) };
         written(last.file.sync().and_then(|()| self.disk.sync_dir(&folder)))?;
-        Ok(Some(directory))
+        Ok(true)
     }
 
     /// A partition that is cut again gets another directory, because its offsets may repeat.
-    fn unused_for(&self, partition: &TopicPartition) -> anyhow::Result<PathBuf> {
+    fn unused_for(&self, entry: &str) -> anyhow::Result<PathBuf> {
         let (mut directory, mut number) = (self.parent.join(&self.name), 1);
         let exists = |path: PathBuf| {
             self.disk.stat(&path).with_context(|| format!("cannot access {}", path.display()))
         };
-        while exists(directory.join(partition.to_string()))?.is_some() {
+        while exists(directory.join(entry))?.is_some() {
             number += 1;
             directory = self.parent.join(format!("{}.{number}", self.name));
         }
         Ok(directory)
     }
 
-    fn append(&self, folder: &Path, open: &mut Option<Segment>, bytes: &[u8]) -> io::Result<()> {
-        for batch in batches(bytes).map_while(Result::ok) {
+    fn append<'a>(
+        &self,
+        folder: &Path,
+        open: &mut Option<Segment>,
+        batches: impl Iterator<Item = BatchRef<'a>>,
+    ) -> io::Result<()> {
+        for batch in batches {
             // An index entry has 31 bits for the offset and for the position.
             let is_full = |segment: &mut Segment| {
                 segment.bytes >= SEGMENT_BYTES_MAX

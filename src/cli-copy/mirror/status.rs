@@ -11,8 +11,8 @@ use klamm_client::{Cluster, Position, Topics, Unread};
 use klamm_types::{TopicName, TopicPartition, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
-use super::{Clusters, copies};
-use crate::copier::{Bounds, lag_text, parse_pattern};
+use super::{Clusters, copies, unmirrored};
+use crate::copier::{Bounds, Selection, lag_text, parse_pattern};
 
 /// Show the target's mirrors and, with --from, their lag in records and in time.
 ///
@@ -29,12 +29,16 @@ pub(super) struct Args {
     #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
     topics: Vec<String>,
 
+    /// Leave out these topics, in which * matches any text
+    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
+    exclude: Vec<String>,
+
     /// Show each partition
     #[arg(long)]
     partitions: bool,
 
-    /// Exit with 4 if a mirror's lag exceeds this number of records or this time (30s, 5m), or there is no mirror; may be
-    /// repeated
+    /// Exit with 4 if a mirror's lag exceeds this number of records or this time (30s, 5m), or a topic of the source
+    /// has no mirror; may be repeated
     #[arg(long, value_name = "N|TIME", value_parser = parse_limit, requires = "from")]
     fail_above: Vec<Limit>,
 
@@ -87,8 +91,10 @@ type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
-        let (target, source) = (args.clusters.target(output).await?, args.clusters.source(output).await?);
-        let topics = copies(&target, source.as_ref(), &args.topics).await?;
+        let target = args.clusters.target(output).await?;
+        let source = args.clusters.source(&target, output).await?;
+        let selection = Selection { topics: args.topics.clone(), exclude: args.exclude.clone() };
+        let topics = copies(&target, source.as_ref(), &selection).await?;
         let statuses = statuses(&target, source.as_ref(), &topics).await?;
         if args.json {
             statuses.iter().try_for_each(|status| output.json(status))?;
@@ -109,6 +115,14 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             ));
         }
         let mut exit = if lacks_mirrors { Exit::Condition } else { Exit::Done };
+        if let Some(source) = &source {
+            for message in unmirrored(&target, source, &selection).await? {
+                output.warn(message);
+                if !args.fail_above.is_empty() {
+                    exit = Exit::Condition;
+                }
+            }
+        }
         for status in mirrors.into_iter().filter(|status| status.error.is_none()) {
             if let Some(limit) = args.fail_above.iter().find_map(|limit| status.exceeded(*limit)) {
                 output.info(format_args!("topic {} is more than {limit} behind", status.topic));

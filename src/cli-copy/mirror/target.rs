@@ -5,18 +5,19 @@ use std::path::PathBuf;
 
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::warn_directly;
-use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorWrite, Mirrors};
+use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, BrokerError, ClientError, Cluster};
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid, plural};
 
-use super::fail_back::{Side, shared_ends};
-use super::saved::SaveDirectory;
+use super::fail_back::{Demotion, FailBack};
+use super::saved::{SaveDirectory, Saved};
+use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::copier::{
-    Checkpoint, Cut, CutCause, Description, Fault, Omission, Position, Prepared, Run, Target, Topic,
+    Checkpoint, Cut, CutCause, Description, Fault, Omission, Position, Prepared, Run, Target,
 };
 
 pub(super) struct MirrorTarget {
@@ -24,8 +25,8 @@ pub(super) struct MirrorTarget {
     cluster: Cluster,
     mirrors: Mirrors,
     saved: Option<SaveDirectory>,
-    /// The source, until the topics have been failed back. Those that are promoted later stay promoted.
-    fail_back: Option<Cluster>,
+    /// What remains to be failed back. Topics that are promoted later stay promoted.
+    fail_back: FailBack,
     /// The offsets at which the partitions of demoted topics still have to be cut.
     uncut: BTreeMap<TopicPartition, i64>,
 }
@@ -38,22 +39,27 @@ impl MirrorTarget {
     pub(super) async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
         let (inner, mirrors) =
             (ClusterTarget::new(cluster.clone(), options).await?, Mirrors::new(cluster.clone()));
-        Ok(Self { inner, cluster, mirrors, saved: None, fail_back: None, uncut: BTreeMap::new() })
+        Ok(Self {
+            inner,
+            cluster,
+            mirrors,
+            saved: None,
+            fail_back: FailBack::default(),
+            uncut: BTreeMap::new(),
+        })
     }
 
     pub(super) fn save_to(&mut self, directory: PathBuf) {
         self.saved = Some(SaveDirectory::new(directory, self.cluster.clock().now_ms()));
     }
 
-    pub(super) fn fail_back_from(&mut self, source: Cluster) {
-        self.fail_back = Some(source);
+    pub(super) fn fail_back(&mut self, plan: FailBack) {
+        self.uncut.clone_from(&plan.ends);
+        self.fail_back = plan;
     }
 
     async fn prepare_topics(&mut self, description: &Description) -> anyhow::Result<Prepared> {
-        if let Some(source) = self.fail_back.clone() {
-            self.demote(&source, description).await?;
-            self.fail_back = None;
-        }
+        self.demote().await?;
         let mut prepared = self.inner.prepare(description).await?;
         let present = describe(&self.mirrors, prepared.refused.iter().map(|(name, _)| name)).await?;
         for (name, fault) in std::mem::take(&mut prepared.refused) {
@@ -76,48 +82,43 @@ impl MirrorTarget {
         Ok(prepared)
     }
 
-    /// Makes mirrors of the target's writable topics that share their past with the source's. If the process is killed
-    /// before it cuts them, the next one finds that they have diverged.
-    async fn demote(&mut self, source: &Cluster, description: &Description) -> Result<(), ClientError> {
-        let names = || description.topics.iter().map(|topic| &topic.name);
-        let in_target = describe(&self.mirrors, names()).await?;
-        let of_source = Mirrors::new(source.clone());
-        let in_source = match of_source.obstacle().await? {
-            None => describe(&of_source, names()).await?,
-            Some(_) => BTreeMap::new(),
-        };
-        let target_id = self.cluster.latest().cluster_id.clone().unwrap_or_default();
-        for topic in &description.topics {
-            let Some(present) = in_target.get(topic.name.as_str()).filter(|it| !it.state.is_read_only())
-            else {
-                continue;
-            };
-            let origin = self.inner.topics().source_of(description.cluster_id.as_deref(), topic);
-            let ends = shared_ends(
-                Side { cluster_id: &origin.cluster_id, topic: in_source.get(topic.name.as_str()) },
-                Side { cluster_id: &target_id, topic: Some(present) },
-            );
-            let Some(ends) = ends.filter(|_| topic.id == Some(present.id) || is_copy_of(present, &origin))
-            else {
-                continue;
-            };
-            let partitions = (0..).map(|number| TopicPartition::new(topic.name.clone(), number));
-            self.uncut.extend(partitions.zip(ends));
-            self.mirrors.demote((&present.name, present.id), MirrorState::Mirror, &origin).await?;
-            self.cut_extra_partitions(topic, present.id).await;
+    /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
+    /// that they have diverged.
+    async fn demote(&mut self) -> anyhow::Result<()> {
+        if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
+            let file = saved.save_groups(&self.fail_back.groups)?;
+            warn_directly(format_args!(
+                "the offsets of {} are saved before they change; 'klamm groups reset GROUP --from-file {}' reads them",
+                plural(self.fail_back.groups.len(), "group"),
+                file.display()
+            ));
+            for omission in
+                groups::commit(&self.cluster, self.fail_back.rewound_groups(), Existing::Replace).await
+            {
+                warn_directly(format_args!(
+                    "group {} keeps offsets beyond the cut: {}",
+                    omission.name, omission.reason
+                ));
+            }
+            self.fail_back.groups.clear();
+        }
+        while let Some(topic) = self.fail_back.topics.last().cloned() {
+            self.mirrors.demote((topic.name.as_str(), topic.id), MirrorState::Mirror, &topic.source).await?;
+            self.cut_extra_partitions(&topic).await;
+            self.fail_back.topics.pop();
         }
         Ok(())
     }
 
     /// The copier never asks for the positions of partitions that the source does not have.
-    async fn cut_extra_partitions(&mut self, topic: &Topic, id: Uuid) {
+    async fn cut_extra_partitions(&self, topic: &Demotion) {
         let first = TopicPartition::new(
             topic.name.clone(),
-            i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            i32::try_from(topic.source_partitions).unwrap_or(i32::MAX),
         );
         let extra = self.uncut.range(first..=TopicPartition::new(topic.name.clone(), i32::MAX));
         for (partition, offset) in extra {
-            if let Err(fault) = self.save_and_cut(partition, id, *offset).await {
+            if let Err(fault) = self.save_and_cut(partition, topic.id, *offset).await {
                 warn_directly(format_args!(
                     "{partition} is not in the source, and keeps its records: {fault}"
                 ));
@@ -170,8 +171,13 @@ impl MirrorTarget {
             }
             None => cut.offset,
         };
-        self.save(&cut.partition, self.inner.id_of(&cut.partition.topic), offset).await?;
-        self.inner.cut(&Cut { offset, ..cut.clone() }).await
+        let id = self.inner.id_of(&cut.partition.topic);
+        let saved = self.save(&cut.partition, id, offset).await?;
+        self.inner.cut(&Cut { offset, ..cut.clone() }).await?;
+        match saved {
+            Some(saved) => self.save_reopened(&cut.partition, id, &saved).await,
+            None => Ok(()),
+        }
     }
 
     /// Where the target's epochs up to `leader_epoch` end, if later ones follow.
@@ -198,38 +204,76 @@ impl MirrorTarget {
     }
 
     async fn save_and_cut(&self, partition: &TopicPartition, id: Uuid, offset: i64) -> Result<(), Fault> {
-        if self.save(partition, id, offset).await? {
-            self.mirrors.cut(partition, id, Offset(offset)).await?;
-        }
-        Ok(())
+        let Some(saved) = self.save(partition, id, offset).await? else { return Ok(()) };
+        self.mirrors.cut(partition, id, Offset(offset)).await?;
+        self.save_reopened(partition, id, &saved).await
     }
 
-    /// Returns whether the log ends after `offset`.
-    async fn save(&self, partition: &TopicPartition, topic_id: Uuid, offset: i64) -> Result<bool, Fault> {
-        // The leader answers once it refuses producers, and has committed all that it holds.
-        let log = self
-            .mirrors
-            .write(vec![MirrorWrite::nothing(partition.clone(), topic_id)])
-            .await
-            .pop()
-            .transpose()?;
-        let Some((log, saved)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
-            return Ok(false);
+    /// The leader answers once it refuses producers, and has committed all that it holds.
+    async fn log(&self, partition: &TopicPartition, id: Uuid) -> Result<Option<MirrorLog>, ClientError> {
+        self.mirrors.write(vec![MirrorWrite::nothing(partition.clone(), id)]).await.pop().transpose()
+    }
+
+    /// Returns `None` unless the log ends after `offset`.
+    async fn save(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        offset: i64,
+    ) -> Result<Option<Saved>, Fault> {
+        let log = self.log(partition, topic_id).await?;
+        let Some((log, directory)) = log.filter(|log| log.end.0 > offset).zip(self.saved.as_ref()) else {
+            return Ok(None);
         };
         let (start, end) = (offset.max(log.start.0), log.end.0);
         let assignment =
             Assignment { partition: partition.clone(), topic_id, start, start_epoch: None, end: Some(end) };
-        match saved.save(&self.cluster, assignment).await {
-            Ok(Some(directory)) => warn_directly(format_args!(
+        let saved = directory.save(&self.cluster, assignment).await;
+        let saved =
+            saved.map_err(|error| Fault::Permanent(format!("nothing is cut: {}", in_one_line(&error))))?;
+        if saved.has_batches {
+            warn_directly(format_args!(
                 "{partition}: offsets {start} to {} are saved before they are cut; 'klamm consume {} -d {}' reads them",
                 end - 1,
                 partition.topic,
-                directory.display()
-            )),
-            Ok(None) => {}
-            Err(error) => return Err(Fault::Permanent(format!("nothing is cut: {}", in_one_line(&error)))),
+                saved.directory.display()
+            ));
         }
-        Ok(true)
+        Ok(Some(saved))
+    }
+
+    /// A cut that removes a commit marker reopens its transaction, which the source may have aborted. Only the log that
+    /// has been cut knows where such a transaction begins.
+    async fn save_reopened(
+        &self,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+        saved: &Saved,
+    ) -> Result<(), Fault> {
+        let Some((log, directory)) = self.log(partition, topic_id).await?.zip(self.saved.as_ref()) else {
+            return Ok(());
+        };
+        let open = log.open_transactions.iter().map(|open| (open.producer_id.0, open.first_offset.0));
+        let reopened: BTreeMap<i64, i64> =
+            open.filter(|(producer, _)| saved.has_commit_of(*producer)).collect();
+        let Some(start) = reopened.values().min().map(|first| log.start.0.max(*first)) else { return Ok(()) };
+        let assignment = Assignment {
+            partition: partition.clone(),
+            topic_id,
+            start,
+            start_epoch: None,
+            end: Some(log.end.0),
+        };
+        let what =
+            format!("{} from offset {start} on, whose commit is cut", plural(reopened.len(), "transaction"));
+        directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
+            let why = in_one_line(&error);
+            Fault::Permanent(format!(
+                "cannot save {what}: {why}; 'klamm consume --uncommitted' still reads the records"
+            ))
+        })?;
+        warn_directly(format_args!("{partition}: also saved {what}"));
+        Ok(())
     }
 
     /// A promotion has copied newer group offsets than those of a round that began before it.
@@ -247,7 +291,7 @@ impl MirrorTarget {
     }
 }
 
-async fn describe(
+pub(super) async fn describe(
     mirrors: &Mirrors,
     names: impl Iterator<Item = &TopicName>,
 ) -> Result<BTreeMap<String, MirrorTopic>, ClientError> {

@@ -119,9 +119,38 @@ fn the_source_and_the_target_have_their_own_credentials() {
     produce(&source, &format!("t -F {of_source}"), "a");
     ask(&source, &format!("acls allow carl read topic:t -F {of_source}")).well();
     let complaint = mirror(&source, &target, &format!("run --once -F {of_target}")).failed(1);
-    assert!(complaint.contains("cannot connect to the source"), "{complaint}");
+    assert!(
+        complaint.contains("cannot connect to the source") && complaint.contains("--from-config"),
+        "{complaint}"
+    );
     let said = mirror(&source, &target, &format!("run --once -F {of_target} --from-config {of_source}"));
     assert!(said.code == Some(0) && said.err.contains("user anna is not copied"), "{said:?}");
     assert_eq!(records(&target, &format!("t -F {of_target}")), "0=a");
     assert!(ask(&target, &format!("acls list -F {of_target}")).well().contains("User:carl"));
+}
+
+#[test]
+fn acls_and_quotas_that_were_removed_while_no_mirror_ran_are_named() {
+    let [source, target] = ["anna", "bert"].map(|user| Serving::start(&["--user", user]));
+    let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
+    let (of_source, of_target) = (of_source.display(), of_target.display());
+    let in_source = |line: &str| ask(&source, &format!("{line} -F {of_source}")).well();
+    let once = |flags: &str| {
+        let said = mirror(&source, &target, &format!("run {flags} -F {of_target} --from-config {of_source}"));
+        assert_eq!(said.code, Some(0), "{said:?}");
+        said.err
+    };
+    in_source("topics create t");
+    in_source("acls allow carl read topic:t group:g");
+    in_source("acls allow dora read topic:t");
+    in_source("quotas set user:carl producer_byte_rate=1000");
+    ask(&target, &format!("acls allow bert write topic:t -F {of_target}")).well();
+    assert!(!once("--once").contains("only the target"));
+    in_source("acls revoke carl read topic:t group:g");
+    in_source("quotas unset user:carl producer_byte_rate");
+    for (flags, count) in [("--once", 3), ("t --once --acls", 1), ("t --once", 0)] {
+        let said = once(flags);
+        assert_eq!(said.matches("only the target has it").count(), count, "{said}");
+        assert_eq!(said.contains("'allow User:carl read topic:t'"), count > 0, "{said}");
+    }
 }

@@ -66,7 +66,8 @@ fn failing_back_saves_what_only_the_old_source_has() {
     assert!(mirror(&standby, &main, "run --once").failed(1).contains("--fail-back"));
     let folder = tempfile::tempdir().unwrap();
     let fail_back = format!("run --once --fail-back --save-to {}", folder.path().display());
-    mirror(&standby, &main, &fail_back).well();
+    assert!(mirror(&standby, &main, &fail_back).failed(1).contains("--execute"));
+    mirror(&standby, &main, &format!("{fail_back} --execute")).well();
     assert_eq!(records(&main, "t"), "0=a 1=b 2=c");
     assert_eq!(committed(&main, "g"), "t-0=2");
     try_produce(&main, "t", "no").unwrap_err();
@@ -79,6 +80,59 @@ fn failing_back_saves_what_only_the_old_source_has() {
     mirror(&main, &standby, &fail_back).well();
     assert_eq!(records(&standby, "t"), "0=a 1=b 2=c 3=d");
     assert_eq!(saved(folder.path(), "t"), "1=stranded");
+}
+
+#[test]
+fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
+    let (main, standby) = (broker(), broker());
+    produce(&main, "t", "a b");
+    ask(&main, "groups reset g t --to 1 --execute").well();
+    mirror(&main, &standby, "run --once").well();
+    mirror(&main, &standby, "promote --execute").well();
+    let folder = tempfile::tempdir().unwrap();
+    let fail_back = format!("run --fail-back --save-to {}", folder.path().display());
+    // A service is restarted with the flag before the first write.
+    mirror(&main, &standby, &fail_back).failed(1);
+    mirror(&main, &standby, &format!("{fail_back} --execute")).failed(2);
+    produce(&standby, "t", "c");
+    for group in ["g", "new"] {
+        ask(&standby, &format!("groups reset {group} t --to 3 --execute")).well();
+    }
+    let said = mirror(&main, &standby, &format!("{fail_back} --once --json"));
+    let plan: Value = serde_json::from_str(&said.out).unwrap();
+    assert_eq!((said.code, &plan["cut"], &plan["groups"]), (Some(1), &1.into(), &2.into()));
+    produce(&standby, "t", "d");
+
+    mirror(&main, &standby, &format!("{fail_back} --once --execute")).well();
+    assert_eq!(saved(folder.path(), "t"), "2=c 3=d");
+    assert_eq!([committed(&standby, "g"), committed(&standby, "new")], ["t-0=1", "t-0=2"]);
+    produce(&main, "t", "x y");
+    let file = saved_directory(folder.path()).join("groups.json");
+    ask(&main, &format!("groups reset g --from-file {} --execute", file.display())).well();
+    assert_eq!(committed(&main, "g"), "t-0=3");
+}
+
+#[test]
+fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_aborted_it() {
+    let (main, standby) = (broker(), broker());
+    produce(&main, "t", "a");
+    let open = producer(&main, "t --transactional-id x", "open\n");
+    eventually("the transaction is open", || records(&main, "t --uncommitted") == "0=a 1=open");
+    produce(&main, "t", "copied");
+    mirror(&main, &standby, "run --once").well();
+    ask(&standby, "mirror promote --force --execute").well();
+    assert!(open.wait_with_output().unwrap().status.success());
+    eventually("it is committed", || records(&main, "t") == "0=a 1=open 2=copied");
+
+    let folder = tempfile::tempdir().unwrap();
+    mirror(
+        &standby,
+        &main,
+        &format!("run --once --fail-back --execute --save-to {}", folder.path().display()),
+    )
+    .well();
+    assert_eq!(records(&main, "t"), "0=a 2=copied");
+    assert_eq!(saved(folder.path(), "t"), "1=open");
 }
 
 #[test]

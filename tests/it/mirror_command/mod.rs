@@ -2,7 +2,9 @@
 
 mod copying;
 mod failover;
+mod groups;
 mod losses;
+mod mistakes;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -119,10 +121,16 @@ fn copy_of(broker: &Serving) -> tempfile::TempDir {
     copy
 }
 
-/// The records that a mirror has saved below `folder` before it cut them.
-fn saved(folder: &std::path::Path, topic: &str) -> String {
+/// The only directory that a mirror has saved into below `folder`.
+fn saved_directory(folder: &std::path::Path) -> std::path::PathBuf {
     let directories: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(directories.len(), 1, "{directories:?}");
-    let read = run(klamm().args(["consume", topic, "-e", "-f", "%o=%v\\n", "-d"]).arg(&directories[0]));
+    directories[0].clone()
+}
+
+/// The records that a mirror has saved below `folder` before it cut them.
+fn saved(folder: &std::path::Path, topic: &str) -> String {
+    let read =
+        run(klamm().args(["consume", topic, "-e", "-f", "%o=%v\\n", "-d"]).arg(saved_directory(folder)));
     read.well().trim().replace('\n', " ")
 }

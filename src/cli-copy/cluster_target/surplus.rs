@@ -1,0 +1,100 @@
+//! Names the ACLs and quotas that only the target of a mirror has.
+//!
+//! The source may have removed them while no mirror was running. They may as well be the target's own, and nothing
+//! records which, so they are not removed.
+
+use std::collections::BTreeSet;
+
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::quotas::QuotaEntity;
+use klamm_client::Cluster;
+use klamm_security::authorization::acl::{PatternType, Permission};
+use klamm_security::authorization::{Operation, ResourceType};
+
+use super::access::{Access, Scope};
+use crate::cluster_source::{read_acls, read_quotas};
+use crate::copier::{Acl, Description, Fault, Omission, OmissionKind};
+
+/// Fails only with an error that may pass.
+pub(super) async fn find(
+    target: &Cluster,
+    description: &Description,
+    scope: Scope,
+) -> anyhow::Result<Vec<Omission>> {
+    let wanted = Access::of(description, scope, &Access::default());
+    let mut found = Vec::new();
+    if scope != Scope::Nothing && description.acls.is_some() {
+        let names = acls(target, description, &wanted, scope).await;
+        found.extend(omissions(names, "ACLs", "klamm acls revoke")?);
+    }
+    if scope == Scope::Cluster && description.quotas.is_some() {
+        found.extend(omissions(quotas(target, &wanted).await, "quotas", "klamm quotas unset")?);
+    }
+    Ok(found)
+}
+
+fn omissions(names: anyhow::Result<Vec<String>>, kind: &str, command: &str) -> anyhow::Result<Vec<Omission>> {
+    let why = format!("only the target has it; if the source has removed it, remove it with '{command}'");
+    match names {
+        Ok(names) => {
+            Ok(names.iter().map(|name| Omission::warning(OmissionKind::Removal, name, &why)).collect())
+        }
+        Err(error) if Fault::is_transient(&error) => Err(error),
+        Err(error) => {
+            let name = format!("cannot tell whether the target has {kind} that the source has removed");
+            Ok(vec![Omission::warning(OmissionKind::Removal, name, in_one_line(&error))])
+        }
+    }
+}
+
+async fn acls(
+    target: &Cluster,
+    description: &Description,
+    wanted: &Access,
+    scope: Scope,
+) -> anyhow::Result<Vec<String>> {
+    // The mirror's own user needs permissions in the target that it does not have in the source.
+    let own =
+        target.options().login.as_ref().and_then(|login| login.user()).map(|user| format!("User:{user}"));
+    let could_be_copied = |acl: &Acl| {
+        scope == Scope::Cluster
+            || (acl.resource_type == ResourceType::Topic.id()
+                && acl.pattern_type == PatternType::Literal.id()
+                && description.topic(&acl.resource_name).is_some())
+    };
+    let mut all = read_acls(target).await?;
+    all.retain(|acl| {
+        could_be_copied(acl) && !wanted.acls.contains(acl) && own.as_ref() != Some(&acl.principal)
+    });
+    Ok(all.iter().map(acl_text).collect())
+}
+
+fn acl_text(acl: &Acl) -> String {
+    let word = |name: Option<&str>| name.unwrap_or("unknown").to_lowercase().replace('_', "-");
+    format!(
+        "ACL '{} {} {} {}:{}{}' for host {}",
+        word(Permission::from_id(acl.permission_type).map(Permission::name)),
+        acl.principal,
+        word(Operation::from_id(acl.operation).map(Operation::name)),
+        word(ResourceType::from_id(acl.resource_type).map(ResourceType::name)),
+        acl.resource_name,
+        if acl.pattern_type == PatternType::Prefixed.id() { "*" } else { "" },
+        acl.host
+    )
+}
+
+async fn quotas(target: &Cluster, wanted: &Access) -> anyhow::Result<Vec<String>> {
+    let (present, mut names) = (read_quotas(target).await?, Vec::new());
+    let wanted: BTreeSet<_> = wanted
+        .quotas
+        .iter()
+        .flat_map(|quota| quota.values.keys().map(move |key| (&quota.entity, key)))
+        .collect();
+    for quota in &present {
+        let entity = QuotaEntity::new(quota.entity.clone());
+        for key in quota.values.keys().filter(|&key| !wanted.contains(&(&quota.entity, key))) {
+            names.push(format!("quota {key} of {entity}"));
+        }
+    }
+    Ok(names)
+}

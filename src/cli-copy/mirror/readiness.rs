@@ -1,0 +1,85 @@
+//! Finds what a planned promotion would leave behind in the source: topics without a mirror, and group offsets.
+
+use klamm_cli_base::denial::{is_denial, not_authorized_message};
+use klamm_cli_base::groups::requests::{concurrently, describe};
+use klamm_client::{ClientError, Cluster};
+
+use super::survey;
+use crate::copier::{Description, Group, GroupOffset, Omission, Selection};
+
+/// A message for each group whose offsets in `mirrors` cannot be copied.
+pub(super) async fn stranded_groups(
+    (target, source): (&Cluster, &Cluster),
+    mirrors: &Selection,
+) -> anyhow::Result<Vec<String>> {
+    let (in_target, in_source) = (survey(target, mirrors).await?, survey(source, mirrors).await?);
+    let mut messages = with_members(target, &in_target, &in_source).await?;
+    if in_source.omissions.iter().any(Omission::is_of_hidden_groups) {
+        messages.extend(hidden(source, &in_target, &in_source).await?);
+    }
+    Ok(messages)
+}
+
+fn group<'a>(description: &'a Description, name: &str) -> Option<&'a Group> {
+    let at = description.groups.binary_search_by(|group| group.name.as_str().cmp(name)).ok()?;
+    description.groups.get(at)
+}
+
+/// What the group of that name has committed in the partition of `like`.
+pub(super) fn offset_in(description: &Description, name: &str, like: &GroupOffset) -> Option<i64> {
+    let offsets = &group(description, name)?.offsets;
+    let at =
+        offsets.binary_search_by(|it| (&it.topic, it.partition).cmp(&(&like.topic, like.partition))).ok()?;
+    offsets.get(at).map(|found| found.offset)
+}
+
+/// A coordinator takes no offsets for a group that has members.
+async fn with_members(
+    target: &Cluster,
+    in_target: &Description,
+    in_source: &Description,
+) -> Result<Vec<String>, ClientError> {
+    let differs = |group: &&Group| {
+        group.offsets.iter().any(|it| offset_in(in_target, &group.name, it) != Some(it.offset))
+    };
+    let names: Vec<String> = in_source.groups.iter().filter(differs).map(|it| it.name.clone()).collect();
+    let views = concurrently(names, |name| {
+        let target = target.clone();
+        async move { describe(&target, &name).await }
+    });
+    let mut messages = Vec::new();
+    for view in views.await {
+        if let Some(view) = view?.filter(|view| !view.members.is_empty()) {
+            messages.push(format!(
+                "group {} has members in the target, so it cannot be given the source's offsets; stop them",
+                view.group
+            ));
+        }
+    }
+    Ok(messages)
+}
+
+/// Asks by name for the target's groups that the source does not list.
+async fn hidden(
+    source: &Cluster,
+    in_target: &Description,
+    in_source: &Description,
+) -> Result<Vec<String>, ClientError> {
+    let mut names: Vec<String> = in_target.groups.iter().map(|group| group.name.clone()).collect();
+    names.retain(|name| group(in_source, name).is_none());
+    let views = concurrently(names, |name| {
+        let source = source.clone();
+        async move { (describe(&source, &name).await, name) }
+    });
+    let mut messages = Vec::new();
+    for (view, name) in views.await {
+        match view {
+            Err(error) if is_denial(error.code()) => {
+                let denial = not_authorized_message(source.options(), "describe", &format!("group:{name}"));
+                messages.push(format!("the offsets of group {name} cannot be read: in the source, {denial}"));
+            }
+            other => drop(other?),
+        }
+    }
+    Ok(messages)
+}

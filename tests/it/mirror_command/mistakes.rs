@@ -1,0 +1,46 @@
+//! Commands that would do less than they seem to: topics without a mirror, and wrong sources.
+
+use super::*;
+
+#[test]
+fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a");
+    mirror(&source, &target, "run --once").well();
+    produce(&source, "late", "x");
+    for (line, code) in [
+        ("status", 0),
+        ("status --fail-above 1", 4),
+        ("status *t* --fail-above 1", 4),
+        ("promote", 1),
+        ("promote --execute", 1),
+        ("promote --force", 0),
+    ] {
+        let said = mirror(&source, &target, line).failed(code);
+        assert!(said.contains("topic late of the source has no mirror"), "{line}: {said}");
+    }
+    try_produce(&target, "t", "no").unwrap_err();
+    for line in [
+        "status t --fail-above 1",
+        "status --exclude l* --fail-above 1",
+        "promote t",
+        "promote --exclude late --execute",
+    ] {
+        let said = mirror(&source, &target, line).failed(0);
+        assert!(!said.contains("late"), "{line}: {said}");
+    }
+    produce(&target, "t", "b");
+}
+
+#[test]
+fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a");
+    assert!(mirror(&source, &target, "run x* --once").failed(1).contains("no topic of the source matches"));
+    assert!(mirror(&target, &source, "run --once").failed(1).contains("the source has no topics"));
+    for line in ["run --once --fail-back", "status", "promote --force"] {
+        assert!(mirror(&source, &source, line).failed(1).contains("the same cluster"), "{line}");
+    }
+    let from_directory = ask(&target, &format!("mirror run --once --from {}", source.dir().display()));
+    assert!(from_directory.failed(2).contains("klamm restore"));
+}
