@@ -8,7 +8,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::context::{Context, State};
 use super::entries::TimeEntry;
 use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
-use super::producers::{End, Event, Producers};
+use super::producers::{End, Event, ProducerAnomaly, Producers};
 use super::transactions::Transactions;
 use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
 use crate::checkpoint::LEADER_EPOCH_FILE;
@@ -39,6 +39,8 @@ struct MergeState {
     traces_to: Offset,
     is_damaged: bool,
     epochs: EpochTally,
+    /// The leader epochs of the producers' batches. After a crash, the checkpoint lacks those that were not flushed.
+    seen_epochs: Vec<(LeaderEpoch, Offset)>,
     segment: SegmentTimes,
     producers: Producers,
     /// The history of every producer is known.
@@ -285,7 +287,8 @@ impl MergeState {
             match event {
                 Event::Run(run) => {
                     // After corrupt bytes, sequence gaps are expected.
-                    let anomaly = self.producers.run(&run).filter(|it| !it.may_follow_promotion(epochs));
+                    let anomaly =
+                        self.producers.run(&run).filter(|it| !self.may_follow_promotion(it, epochs));
                     if let Some(anomaly) = anomaly.filter(|_| !self.is_damaged) {
                         let finding = Finding::damage(&*path, anomaly.what, Remedy::Nothing);
                         self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
@@ -296,9 +299,18 @@ impl MergeState {
                 }
                 Event::End(end) => self.ended(&path, &end, epochs)?,
                 Event::Snapshot(offset) => self.snapshot(context, offset)?,
+                Event::Epoch(epoch, offset) => {
+                    if self.seen_epochs.last().is_none_or(|(last, _)| *last < epoch) {
+                        self.seen_epochs.push((epoch, offset));
+                    }
+                }
             }
         }
         Ok(())
+    }
+
+    fn may_follow_promotion(&self, anomaly: &ProducerAnomaly, listed: &[(LeaderEpoch, Offset)]) -> bool {
+        anomaly.may_follow_promotion(listed) || anomaly.may_follow_promotion(&self.seen_epochs)
     }
 
     fn ended(
@@ -308,7 +320,7 @@ impl MergeState {
         epochs: &[(LeaderEpoch, Offset)],
     ) -> io::Result<()> {
         let (anomaly, aborted) = self.producers.ended(end);
-        if let Some(anomaly) = anomaly.filter(|it| !it.may_follow_promotion(epochs)) {
+        if let Some(anomaly) = anomaly.filter(|it| !self.may_follow_promotion(it, epochs)) {
             let finding = Finding::damage(path, anomaly.what, Remedy::Nothing);
             self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
         }

@@ -57,6 +57,8 @@ pub(super) enum Event {
     End(End),
     /// All earlier events precede this producer snapshot.
     Snapshot(Offset),
+    /// The first batch of a producer in this leader epoch within a unit.
+    Epoch(LeaderEpoch, Offset),
 }
 
 #[derive(Debug, Default)]
@@ -64,6 +66,7 @@ pub(super) struct ProducerEvents {
     events: Vec<Event>,
     producers: HashMap<ProducerId, ProducerCursor>,
     last: Option<(ProducerId, usize)>,
+    leader_epoch: Option<LeaderEpoch>,
 }
 
 #[derive(Debug, Default, Clone, Copy)]
@@ -79,6 +82,9 @@ impl ProducerEvents {
         let header = &batch.header;
         if !header.has_producer() {
             return;
+        }
+        if self.leader_epoch.replace(header.leader_epoch) != Some(header.leader_epoch) {
+            self.events.push(Event::Epoch(header.leader_epoch, header.base_offset));
         }
         if header.is_control() {
             self.control(position, batch, scratch);
