@@ -6,6 +6,8 @@ pub mod cluster_target;
 pub mod copier;
 mod directory_source;
 pub mod directory_target;
+mod losses;
 pub mod mirror;
 mod producing_target;
 pub mod restore;
+mod throttle;

@@ -65,7 +65,7 @@ pub use options::{Backoff, ClientOptions};
 pub use partitioner::{Partitioner, murmur2};
 pub use producer::{
     AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, NewRecord, Producer, Tags, TopicHandle,
-    TransactionError,
+    TransactionError, init_producer_id,
 };
 pub use share::{
     AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,

@@ -1,19 +1,21 @@
 //! `klamm backup`: copies a cluster into a log directory.
 
 mod release;
+mod source;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::backup::Backup;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_storage::RealDisk;
 use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;
+use source::BackupSource;
 
-use crate::cluster_source::ClusterSource;
 use crate::copier::{self, CopyArgs, Options, Selection};
 use crate::directory_target::{DirectoryTarget, Settings};
 
@@ -52,12 +54,12 @@ pub struct Args {
     interval: Duration,
 
     /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
-    /// long [default: keep everything]
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    /// long, as in 90d [default: keep everything]
+    #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
     keep: Option<Duration>,
 
-    /// Continue a partition whose source has lost copied records, as in an unclean election. They move to a topic
-    /// old.N.TOPIC
+    /// Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost
+    /// records in a repair. The records from there on move to a topic old.N.TOPIC
     #[arg(long)]
     cut: bool,
 
@@ -72,6 +74,14 @@ pub struct Args {
     connection: Connection,
 }
 
+/// Elsewhere a bare number is seconds, but here it would more likely be meant as days.
+fn parse_keep(text: &str) -> Result<Duration, String> {
+    match text.trim().ends_with(char::is_alphabetic) {
+        true => parse_duration(text).map_err(|error| error.to_string()),
+        false => Err("it needs a unit, as in 90d or 12h".to_owned()),
+    }
+}
+
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.release {
         return release::run(&args.backup, output);
@@ -81,7 +91,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     // The other files are sockets, and those that a sync opens.
     let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
-    let settings = Settings { selection: args.selection.clone(), keep: args.keep, ..Settings::default() };
+    let settings = Settings {
+        selection: args.selection.clone(),
+        keep: args.keep,
+        cuts_at_losses: args.cut,
+        ..Settings::default()
+    };
     let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
     let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
     copier::block_on(back_up(args, target, output))
@@ -98,7 +113,10 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
         source_compacts: true,
         patience: Duration::from_secs(60),
     };
-    let source = Arc::new(ClusterSource::new(args.connection.cluster(output).await?, args.selection.clone()));
+    let catalog = Backup::open(RealDisk::new(), &args.backup)?.map(|it| it.catalog).unwrap_or_default();
+    let source =
+        Arc::new(BackupSource::new(args.connection.cluster(output).await?, &args.selection, &catalog));
+    drop(catalog);
     let copied = copier::copy(source, &mut target, &options, output).await;
     let closed = target.close();
     let mut report = copied?;

@@ -6,12 +6,12 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use klamm_types::{Clock, TopicPartition};
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::reading::{Reading, Step};
 use super::{Cursor, Fault, Read, ReadLimits, Source};
+use crate::throttle::Throttle;
 
 /// The reads of one route that may be in flight, queued or being written.
 const READS_PER_ROUTE: usize = 3;
@@ -19,8 +19,6 @@ const READS_PER_ROUTE: usize = 3;
 const READ_AHEAD_BYTES: usize = 24 << 20;
 const READ_BYTES_MIN: usize = 16 << 10;
 const READ_BYTES_MAX: usize = 3 << 20;
-/// A throttled read is limited to this part of a second's bytes.
-const THROTTLED_READS_PER_SECOND: u64 = 10;
 const WAIT: Duration = Duration::from_millis(500);
 /// The pause after a read that brought little. Every read names all its partitions, so a trickle of records would
 /// otherwise keep both sides busy.
@@ -62,9 +60,7 @@ struct Shared {
     clock: Arc<dyn Clock>,
     deliveries: mpsc::UnboundedSender<Delivery>,
     routes: AtomicUsize,
-    bytes_per_second: Option<u64>,
-    /// When the throttle will have paid for all bytes read so far.
-    paid_at: Mutex<Duration>,
+    throttle: Throttle,
 }
 
 /// Dropping it stops the tasks.
@@ -82,8 +78,8 @@ impl Fetchers {
         bytes_per_second: Option<u64>,
     ) -> (Self, mpsc::UnboundedReceiver<Delivery>) {
         let (deliveries, receiver) = mpsc::unbounded_channel();
-        let (routes, paid_at) = (AtomicUsize::new(0), Mutex::default());
-        let shared = Arc::new(Shared { source, clock, deliveries, routes, bytes_per_second, paid_at });
+        let (routes, throttle) = (AtomicUsize::new(0), Throttle::new(bytes_per_second));
+        let shared = Arc::new(Shared { source, clock, deliveries, routes, throttle });
         (Self { shared, inboxes: BTreeMap::new(), tasks: JoinSet::new(), unsent: BTreeMap::new() }, receiver)
     }
 
@@ -112,20 +108,8 @@ impl Fetchers {
 impl Shared {
     fn read_bytes_max(&self) -> usize {
         let share = READ_AHEAD_BYTES / READS_PER_ROUTE / self.routes.load(Ordering::Relaxed).max(1);
-        let throttled =
-            self.bytes_per_second.and_then(|rate| usize::try_from(rate / THROTTLED_READS_PER_SECOND).ok());
+        let throttled = self.throttle.step_bytes_max().and_then(|bytes| usize::try_from(bytes).ok());
         share.min(throttled.unwrap_or(usize::MAX)).clamp(READ_BYTES_MIN, READ_BYTES_MAX)
-    }
-
-    /// Waits until `bytes` may be delivered. Time spent since `read_at` counts, but idle time is not saved up.
-    async fn throttle(&self, bytes: usize, read_at: Duration) {
-        let Some(rate) = self.bytes_per_second.filter(|_| bytes > 0) else { return };
-        let paid_at = {
-            let mut paid_at = self.paid_at.lock();
-            *paid_at = read_at.max(*paid_at) + Duration::from_secs_f64(bytes as f64 / rate as f64);
-            *paid_at
-        };
-        self.clock.wait_until(paid_at).await;
     }
 }
 
@@ -156,7 +140,7 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
         answered_at = shared.clock.elapsed();
         let read_bytes: usize = reads.iter().map(length).sum();
         let events = take(&mut all, reads, shared.clock.now_ms());
-        shared.throttle(events.iter().map(run_length).sum(), read_at).await;
+        shared.throttle.admit(&*shared.clock, events.iter().map(run_length).sum(), read_at).await;
         if !events.is_empty() && shared.deliveries.send(Delivery { events, _room: permit }).is_err() {
             return;
         }

@@ -6,13 +6,14 @@ use anyhow::{Context as _, bail};
 use klamm_cli_base::backup::{self as lists, Backup, Catalog, Run};
 use klamm_cli_base::directory::Directory;
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
-use klamm_storage::reader::{DirectoryReader, LogReader};
+use klamm_storage::reader::{DirectoryReader, LogReader, PartitionDir};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::log::{Piece, StoredLog};
 use super::{Choice, Contents, StoredTopic, groups_by_topic};
 use crate::copier::{Gap, Group, GroupKind, GroupOffset, Topic};
+use crate::losses;
 
 struct Reader<'a> {
     directory: &'a Directory,
@@ -41,11 +42,12 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         topics: Vec::new(),
         acls: catalog.acls.clone(),
         quotas: catalog.quotas.clone(),
+        defects: Vec::new(),
         warnings: run.omissions.iter().map(|omission| format!("in the backup, {omission}")).collect(),
     };
     if run.number == 0 {
-        let warning = "no run of the backup has ended, so it has no groups and may lack records";
-        contents.warnings.push(warning.to_owned());
+        let defect = "no run of the backup has ended, so it has no groups and may lack records";
+        contents.defects.push(defect.to_owned());
     } else if !run.is_complete {
         let warning = format!("run {} did not copy all records that the source had at its time", run.number);
         contents.warnings.push(warning);
@@ -56,7 +58,10 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
             listed.deleted_ms.zip(choice.until_ms).is_some_and(|(deleted, until)| deleted <= until);
         let is_current = listed.old_line.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
-            contents.topics.push(reader.line_at_time(&name, listed, &mut contents.warnings)?);
+            let stored = reader.line_at_time(&name, listed, &mut contents.warnings)?;
+            contents.defects.extend(reader.unfinished(&stored));
+            contents.defects.extend(reader.losses(&stored)?);
+            contents.topics.push(stored);
         }
     }
     Ok(contents)
@@ -112,23 +117,95 @@ impl Reader<'_> {
             .iter()
             .filter_map(|(line_name, it)| Some((it.old_line.as_ref()?, line_name, it)));
         let mut lines: Vec<_> =
-            lines.filter(|(line, ..)| line.topic == name.as_str() && line.cut.is_none()).collect();
+            lines.filter(|(line, ..)| line.topic == name.as_str() && line.found_ms > until_ms).collect();
         lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
-        let mut taken = None;
+        let (mut taken, mut passed) = (Vec::new(), Vec::new());
         for (line, line_name, listed) in lines {
-            if line.found_ms <= until_ms || stored.logs.iter().any(|log| !log.offsets.is_empty()) {
-                break;
+            let line_name = TopicName::new(line_name)?;
+            match &line.cut {
+                None if stored.logs.iter().all(|log| log.offsets.is_empty()) => {
+                    stored = self.topic(&line_name, listed)?;
+                    stored.cut(Some(until_ms))?;
+                    stored.rename(name);
+                    stored.source_name = name.clone();
+                    taken = vec![format!("topic {name} was recreated after that time, so {line_name} is restored")];
+                }
+                Some(cut) if self.undo_cut(&mut stored, (&line_name, line, cut), until_ms)? => {
+                    taken.push(format!(
+                        "{name}-{} was cut after that time, so its records from offset {} on are those of {line_name}",
+                        cut.partition, cut.offset
+                    ));
+                }
+                _ => passed.push(format!(
+                    "{line_name} has records that topic {name} had earlier; they are restored only if it is named"
+                )),
             }
-            stored = self.topic(&TopicName::new(line_name)?, listed)?;
-            stored.cut(Some(until_ms))?;
-            stored.rename(name);
-            stored.source_name = name.clone();
-            taken = Some(line_name);
         }
-        warnings.extend(
-            taken.map(|line| format!("topic {name} was recreated after that time, so {line} is restored")),
-        );
+        warnings.extend(taken.into_iter().chain(passed));
         Ok(stored)
+    }
+
+    /// Continues a partition with the records that were cut from it, unless it already had others at `until_ms`.
+    fn undo_cut(
+        &self,
+        stored: &mut StoredTopic,
+        (line_name, line, cut): (&TopicName, &lists::OldLine, &lists::Cut),
+        until_ms: i64,
+    ) -> anyhow::Result<bool> {
+        let offset = Offset(cut.offset);
+        let is_available = cut.is_done && self.backup.catalog.topics.contains_key(line_name.as_str());
+        let log = usize::try_from(cut.partition).ok().and_then(|at| stored.logs.get_mut(at));
+        let Some(log) = log.filter(|log| log.offsets.end <= offset) else { return Ok(false) };
+        if !is_available || stored.topic.id != Some(cut.topic_id) {
+            return Ok(false);
+        }
+        let old_line = self.reader(&TopicPartition::new(line_name.clone(), cut.partition))?;
+        *log = log.before_move(old_line, offset, until_ms)?;
+        // Later offsets of groups count other records.
+        let run = self.backup.run(line.last_run)?.unwrap_or_default();
+        for group in &mut stored.groups {
+            let earlier = run.groups.get(&group.name).and_then(|then| {
+                then.offsets.iter().find(|it| it.topic == line.topic && it.partition == cut.partition)
+            });
+            for it in
+                group.offsets.iter_mut().filter(|it| it.partition == cut.partition && it.offset >= cut.offset)
+            {
+                (it.offset, it.leader_epoch) = (earlier.map_or(cut.offset, |then| then.offset), None);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Says so if no run has copied the whole topic. Later runs cannot add to an old line or to a deleted topic.
+    fn unfinished(&self, stored: &StoredTopic) -> Option<String> {
+        let listed = self.catalog.topics.get(stored.name().as_str())?;
+        let is_current =
+            listed.old_line.is_none() && listed.deleted_ms.is_none() && stored.topic.id == Some(listed.id);
+        let offsets = name_in(self.run, listed.id).and_then(|name| self.run.offsets.get(name));
+        let is_copied = offsets.is_some_and(|all| all.iter().all(|it| it.complete_ms.is_some()));
+        (self.run.number > 0 && is_current && !is_copied).then(|| {
+            format!(
+                "no run of the backup has copied topic {} to its end, so it may lack records and groups",
+                stored.name()
+            )
+        })
+    }
+
+    fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {
+        let (disk, mut found) = (RealDisk::new(), Vec::new());
+        for (partition, log) in stored.partitions() {
+            for (reader, offsets) in log.parts() {
+                let holder = PartitionDir::parse(reader.dir());
+                let holder =
+                    holder.and_then(|it| self.backup.catalog.topics.get(it.partition.topic.as_str()));
+                let Some(holder) = holder else { continue };
+                let lost = losses::find(&*disk, reader, &offsets, (holder, partition.partition))?;
+                found.extend(
+                    lost.iter().map(|lost| format!("in the backup, {}", losses::describe(&partition, lost))),
+                );
+            }
+        }
+        Ok(found)
     }
 
     fn topic(&self, name: &TopicName, listed: &lists::Topic) -> anyhow::Result<StoredTopic> {

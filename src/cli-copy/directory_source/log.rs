@@ -47,11 +47,13 @@ pub struct StoredLog {
     is_whole: bool,
     /// No batch in `offsets` has a later timestamp.
     until_ms: Option<i64>,
+    /// Whether records were left out for their timestamps.
+    pub(super) is_cut: bool,
 }
 
 impl StoredLog {
     pub(super) fn new(topic_id: Uuid, pieces: Vec<Piece>, offsets: Range<Offset>) -> Self {
-        Self { topic_id, pieces: pieces.into(), offsets, is_whole: false, until_ms: None }
+        Self { topic_id, pieces: pieces.into(), offsets, is_whole: false, until_ms: None, is_cut: false }
     }
 
     pub(super) fn whole(topic_id: Uuid, reader: LogReader, offsets: Range<Offset>) -> Self {
@@ -65,7 +67,7 @@ impl StoredLog {
     }
 
     /// The pieces that have any of `offsets`, each with those that it has.
-    fn parts(&self) -> impl Iterator<Item = (&LogReader, Range<Offset>)> {
+    pub(super) fn parts(&self) -> impl Iterator<Item = (&LogReader, Range<Offset>)> {
         let parts = self.pieces.iter().map(|Piece { reader, offsets }| {
             (reader, offsets.start.max(self.offsets.start)..offsets.end.min(self.offsets.end))
         });
@@ -105,9 +107,29 @@ impl StoredLog {
         }
         if let Some(header) = later.map(|offset| self.header_at(offset)).transpose()?.flatten() {
             (self.offsets.end, self.is_whole) = (header.base_offset.max(self.offsets.start), false);
+            self.is_cut = true;
         }
         self.until_ms = Some(until_ms);
         Ok(())
+    }
+
+    /// The log as it was before its records from `offset` on were moved to `old_line`, cut at `until_ms`.
+    pub(super) fn before_move(
+        &self,
+        old_line: LogReader,
+        offset: Offset,
+        until_ms: i64,
+    ) -> Result<Self, ReadError> {
+        let moved = offset.max(old_line.log_start_offset()?)..old_line.log_end_offset()?;
+        let offsets = self.offsets.start.min(moved.start)..moved.end;
+        let shortened = |it: &Piece| Piece {
+            reader: it.reader.clone(),
+            offsets: it.offsets.start..it.offsets.end.min(offset),
+        };
+        let pieces = self.pieces.iter().map(shortened).chain([Piece { reader: old_line, offsets: moved }]);
+        let mut log = Self::new(self.topic_id, pieces.collect(), offsets);
+        log.cut(until_ms)?;
+        Ok(log)
     }
 
     fn header_at(&self, offset: Offset) -> Result<Option<BatchHeader>, ReadError> {

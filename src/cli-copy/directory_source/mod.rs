@@ -53,6 +53,8 @@ pub struct Contents {
     pub quotas: Vec<Quota>,
     /// What the directory is known to lack.
     pub warnings: Vec<String>,
+    /// Why topics would be restored without records or groups that a backup should have.
+    pub defects: Vec<String>,
 }
 
 #[derive(Debug, Clone)]
@@ -90,6 +92,12 @@ pub fn open(dir: &Path, choice: Choice<'_>) -> anyhow::Result<Contents> {
     for stored in &mut contents.topics {
         stored.logs.iter().try_for_each(StoredLog::check)?;
         stored.clamp();
+        if stored.logs.iter().all(|log| log.offsets.is_empty()) && stored.logs.iter().any(|log| log.is_cut) {
+            let name = stored.name();
+            contents.warnings.push(format!(
+                "topic {name} is restored empty: its records begin after the time of '--until'"
+            ));
+        }
     }
     Ok(contents)
 }

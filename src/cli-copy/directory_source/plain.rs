@@ -34,6 +34,11 @@ pub(super) fn read(
             "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
         ),
     }
+    if backup.is_some() && !klamm_storage::backup::is_complete(&*RealDisk::new(), directory.path()) {
+        let defect =
+            "the directory was a backup whose last run did not finish, so it may lack records and groups";
+        contents.defects.push(defect.to_owned());
+    }
     if directory.image().is_some_and(|image| image.brokers().iter().count() > 1) {
         let warning = "the directory is one of several brokers': it has only the groups whose offsets it replicates, and \
             records up to its last checkpoint of the high watermarks";

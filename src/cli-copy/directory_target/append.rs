@@ -1,14 +1,15 @@
 //! Appends the source's batches to the logs, and tells where each log ends.
 
-use anyhow::{Context as _, ensure};
+use anyhow::{Context as _, bail, ensure};
 use klamm_cli_base::backup::Gap;
-use klamm_record::{BatchHeader, NO_TIMESTAMP, batches};
+use klamm_record::{BatchHeader, batches};
 use klamm_storage::backup::gap_batches;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::logs::Slot;
 use super::store::Store;
 use crate::copier::{LastBatch, Position, Run};
+use crate::losses::is_filler;
 
 /// Bounds what a power cut loses, and what the next run validates again after a kill.
 const UNSYNCED_BYTES_MAX: u64 = 2 << 30;
@@ -16,12 +17,15 @@ const UNFLUSHED_SEGMENTS_MAX: usize = 8;
 
 impl Store {
     pub(super) fn position(&self, partition: &TopicPartition) -> anyhow::Result<Position> {
+        if let Some(why) = self.stopped.get(partition) {
+            bail!("{why}");
+        }
         let slot = self.logs.get(partition)?;
         let end = slot.log.log_end_offset();
         let last = if slot.is_empty() { None } else { slot.reader().cursor(end + -1).read(1, end)? };
         let last = last.as_deref().map(BatchHeader::parse).transpose()?;
         // The source never had the empty batches that stand for a gap.
-        let last = last.filter(|header| header.record_count > 0 || header.max_timestamp_ms != NO_TIMESTAMP);
+        let last = last.filter(|header| !is_filler(header));
         Ok(Position {
             start: slot.start().0,
             end: end.0,

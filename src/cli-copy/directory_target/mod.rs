@@ -15,10 +15,12 @@ mod logs;
 mod metadata;
 mod old_lines;
 mod opening;
+mod repaired;
 mod retention;
 mod runs;
 mod store;
 mod topics;
+mod unchanged;
 
 use std::future::ready;
 use std::path::{Path, PathBuf};
@@ -41,6 +43,8 @@ pub struct Settings {
     pub selection: Selection,
     /// How long to keep what the source has deleted; `None` is forever.
     pub keep: Option<Duration>,
+    /// Whether a partition is cut and copied again from the first record that a repair has dropped.
+    pub cuts_at_losses: bool,
     pub segment_bytes: u64,
     /// The number of partitions of a new coordinator topic.
     pub coordinator_partitions: i32,
@@ -53,6 +57,7 @@ impl Default for Settings {
         Self {
             selection: Selection::default(),
             keep: None,
+            cuts_at_losses: false,
             segment_bytes: klamm_storage::backup::log_options().segment_bytes,
             coordinator_partitions: 50,
             sync_threads: 8,
@@ -80,7 +85,7 @@ impl DirectoryTarget {
         settings: Settings,
         on_notice: impl Fn(String) + Send + 'static,
     ) -> anyhow::Result<Self> {
-        opening::check(&*disk, path)?;
+        opening::check(&disk, path)?;
         let on_notice = Box::new(on_notice);
         Ok(Self { disk, path: path.to_owned(), settings, store: None, failure: None, on_notice })
     }
@@ -106,6 +111,7 @@ impl DirectoryTarget {
 
     fn open_and_prepare(&mut self, description: &Description) -> anyhow::Result<Prepared> {
         let cluster_id = description.cluster_id.as_deref().unwrap_or_default();
+        let is_first = self.store.is_none();
         match &self.store {
             Some(store) => opening::check_source(&store.marker, &self.path, cluster_id)?,
             None => {
@@ -115,6 +121,9 @@ impl DirectoryTarget {
             }
         }
         self.with_store(|store| store.prepare(description))?;
+        if is_first {
+            self.with_store(|store| store.check_for_losses(description))?;
+        }
         Ok(Prepared::default())
     }
 }

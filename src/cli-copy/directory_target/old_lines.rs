@@ -66,6 +66,7 @@ impl Store {
     /// Renames or removes a topic: its partitions, the catalog and the metadata change together or not at all.
     pub(super) fn move_topic(&mut self, name: &str, to: Option<(&str, lists::Topic)>) -> anyhow::Result<()> {
         self.groups.forget_topic(name);
+        self.stopped.retain(|partition, _| partition.topic.as_str() != name);
         self.write_groups()?;
         self.logs.sync(self.now_ms)?;
         let new_name = to.as_ref().map(|(name, _)| TopicName::new(name)).transpose()?;

@@ -1,5 +1,6 @@
 //! Decides whether a directory may be written as a backup, and opens or formats it.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,12 +18,12 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::store::Store;
-use super::{Settings, metadata};
+use super::{Settings, metadata, unchanged};
 use crate::copier::Gap;
 
 /// Returns the marker, or `None` for a directory that is missing or empty.
-pub(super) fn check(disk: &dyn Disk, path: &Path) -> anyhow::Result<Option<Marker>> {
-    let dir = path.display();
+pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<Option<Marker>> {
+    let (disk, dir) = (&**shared, path.display());
     let entries = match disk.list(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         entries => entries.with_context(|| format!("cannot read {dir}"))?,
@@ -34,7 +35,11 @@ pub(super) fn check(disk: &dyn Disk, path: &Path) -> anyhow::Result<Option<Marke
         ensure!(is_empty, "{dir} is not a backup and is not empty: name a new or empty directory");
         return Ok(None);
     };
-    if marker.stage != Stage::Backup || metadata::has_log(disk, path)? {
+    let is_continuable = match marker.stage {
+        Stage::Backup => !metadata::has_log(disk, path)?,
+        _ => !marker.has_listened && !marker.is_released && unchanged::is_unchanged(shared, path)?,
+    };
+    if !is_continuable {
         bail!(
             "{dir} has been written to since its last backup, by a broker or by a command with -d, and cannot be \
             continued: back up into a new directory, and serve only copies of it"
@@ -63,6 +68,7 @@ impl Store {
         cluster_id: &str,
         now_ms: i64,
     ) -> anyhow::Result<Self> {
+        take_back(disk, path, cluster_id)?;
         let directory = LogDirectory::open(disk, path)?;
         let marker = claim(&directory, cluster_id)?;
         let backup = Backup::open(Arc::clone(disk), path)?.context("the marker has disappeared")?;
@@ -74,6 +80,7 @@ impl Store {
             groups: Groups::of(&last_run, &catalog),
             coordinator_logs: CoordinatorLogs::default(),
             unreported_gaps: gaps_since(&last_run, &catalog),
+            stopped: BTreeMap::new(),
             notices: Vec::new(),
             settings,
             directory,
@@ -93,12 +100,29 @@ impl Store {
     }
 }
 
+/// Makes a directory a backup again after commands that changed nothing. The marker comes last, so a crash repeats this.
+fn take_back(disk: &Arc<dyn Disk>, path: &Path, cluster_id: &str) -> anyhow::Result<()> {
+    if Marker::read(&**disk, path)?.is_none_or(|marker| marker.stage == Stage::Backup) {
+        return Ok(());
+    }
+    let _lock = disk.lock(&path.join(LOCK_FILE))?;
+    let marker = check(disk, path)?.context("the marker has disappeared")?;
+    check_source(&marker, path, cluster_id)?;
+    unchanged::remove_traces(disk, path).with_context(|| format!("cannot continue {}", path.display()))?;
+    Ok(Marker { stage: Stage::Backup, ..marker }.write(&**disk, path)?)
+}
+
 /// Checks the directory again now that it is locked, and writes the files that identify it.
 fn claim(directory: &LogDirectory, cluster_id: &str) -> anyhow::Result<Marker> {
     let (disk, path) = (&*directory.context().disk, directory.path());
-    let found = check(disk, path)?;
+    let found = check(&directory.context().disk, path)?;
     let mut marker = found.clone().unwrap_or_else(|| Marker::new(cluster_id.to_owned()));
     check_source(&marker, path, cluster_id)?;
+    ensure!(
+        marker.stage == Stage::Backup,
+        "a command has just used {}: run the backup again",
+        path.display()
+    );
     marker.is_released = false;
     if found.as_ref() != Some(&marker) {
         marker.write(disk, path)?;

@@ -1,5 +1,6 @@
 //! An open backup: its lock, its logs and its lists.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -37,6 +38,8 @@ pub(super) struct Store {
     pub(super) now_ms: i64,
     /// Gaps that are in the catalog, but in no list of an earlier process.
     pub(super) unreported_gaps: Vec<Gap>,
+    /// The partitions that are not continued, with the reasons.
+    pub(super) stopped: BTreeMap<TopicPartition, String>,
     pub(super) notices: Vec<String>,
 }
 

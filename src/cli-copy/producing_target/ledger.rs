@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group};
+use klamm_client::{
+    BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group, init_producer_id,
+};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_record::ProducerState;
 use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
@@ -34,19 +35,8 @@ pub(super) struct Producer {
 
 impl Producer {
     pub(super) async fn new(cluster: &Cluster) -> Result<Self, ClientError> {
-        let request = InitProducerIdRequest {
-            transactional_id: None,
-            transaction_timeout_ms: i32::MAX,
-            producer_id: -1,
-            producer_epoch: -1,
-            ..Default::default()
-        };
-        let attempt = || async {
-            let response = cluster.any(&request).await?;
-            BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
-            Ok(Self { id: response.producer_id, epoch: response.producer_epoch })
-        };
-        cluster.retrying(attempt).await
+        let (id, epoch) = cluster.retrying(|| init_producer_id(cluster)).await?;
+        Ok(Self { id: id.0, epoch: epoch.0 })
     }
 }
 
@@ -106,6 +96,11 @@ impl Ledger {
     }
 
     pub(super) async fn delete(&self) -> anyhow::Result<()> {
-        klamm_cli_base::groups::delete_group(self.group.cluster(), self.group.id()).await
+        let deleted = klamm_cli_base::groups::delete_group(self.group.cluster(), self.group.id()).await;
+        match deleted {
+            // Another restore of the topic has finished at the same time.
+            Err(_) if self.read().await.is_ok_and(|entries| entries.is_empty()) => Ok(()),
+            deleted => deleted,
+        }
     }
 }

@@ -2,42 +2,33 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use indicatif::ProgressBar;
 use klamm_types::{ByteSize, Clock};
-use parking_lot::Mutex;
+
+use crate::throttle::Throttle;
 
 pub struct Meter {
     bar: ProgressBar,
     clock: Arc<dyn Clock>,
-    bytes_per_second: Option<ByteSize>,
-    /// When the throttle has caught up with the batches that were admitted.
-    paid_at: Mutex<Duration>,
+    throttle: Throttle,
     records: AtomicU64,
     bytes: AtomicU64,
 }
 
 impl Meter {
     pub fn new(bar: ProgressBar, clock: Arc<dyn Clock>, bytes_per_second: Option<ByteSize>) -> Arc<Self> {
-        let (paid_at, records, bytes) = Default::default();
-        Arc::new(Self { bar, clock, bytes_per_second, paid_at, records, bytes })
+        let (records, bytes) = Default::default();
+        let throttle = Throttle::new(bytes_per_second.map(|rate| rate.0));
+        Arc::new(Self { bar, clock, throttle, records, bytes })
     }
 
     pub(super) async fn admit(&self, bytes: usize) {
-        let Some(ByteSize(rate)) = self.bytes_per_second else { return };
-        let now = self.clock.elapsed();
-        let pause = {
-            let mut paid_at = self.paid_at.lock();
-            *paid_at = now.max(*paid_at) + Duration::from_secs_f64(bytes as f64 / rate as f64);
-            paid_at.saturating_sub(now)
-        };
-        self.clock.wait(pause).await;
+        self.throttle.admit(&*self.clock, bytes, self.clock.elapsed()).await;
     }
 
-    /// A throttled batch takes at most a tenth of a second.
     pub(super) fn batch_bytes_max(&self) -> Option<i64> {
-        self.bytes_per_second.and_then(|ByteSize(rate)| i64::try_from(rate / 10).ok())
+        self.throttle.step_bytes_max().and_then(|bytes| i64::try_from(bytes).ok())
     }
 
     pub(super) fn count_read(&self, bytes: u64) {

@@ -16,7 +16,7 @@ use super::plan::{Action, Plan, Step};
 use crate::cluster_target::ClusterTarget;
 use crate::cluster_target::access::Access;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, Group, Omission, Options};
+use crate::copier::{self, Group, Omission, OmissionKind, Options};
 use crate::directory_source::{self, DirectorySource, StoredTopic, merged_groups};
 use crate::producing_target::{Meter, Produced, ProducingTarget};
 
@@ -104,8 +104,21 @@ impl<'a> Execution<'a> {
         Ok(())
     }
 
+    /// Keeps a topic unfinished while one of its groups, an ACL or a quota is missing. The next run then stores them, and
+    /// until then the topic is not in use.
+    fn may_finish(&mut self, stored: &StoredTopic) -> bool {
+        let missing = self.outcome.omissions.iter().filter(|it| it.is_failure).find(|it| match it.kind {
+            OmissionKind::Group => stored.groups.iter().any(|group| group.name == it.name),
+            OmissionKind::Acl | OmissionKind::Quota => true,
+            _ => false,
+        });
+        let Some(missing) = missing.map(ToString::to_string) else { return true };
+        self.outcome.errors.insert(stored.name().clone(), missing);
+        false
+    }
+
     async fn restore_verbatim(&mut self) -> anyhow::Result<()> {
-        let copied = self.copy().await?;
+        let mut copied = self.copy().await?;
         if self.outcome.is_interrupted {
             return Ok(());
         }
@@ -117,6 +130,7 @@ impl<'a> Execution<'a> {
         )
         .await?;
 
+        copied.retain(|(stored, _)| self.may_finish(stored));
         let stopping = self.steps(|action| action == Action::Promote);
         let topics =
             copied.into_iter().chain(stopping.into_iter().map(|step| (&*step.stored, step.present_id())));
@@ -200,6 +214,12 @@ impl<'a> Execution<'a> {
         }
         self.store_groups_and_access(written, finished).await?;
 
+        let steps = self.steps(Action::writes_records);
+        produced.retain(|(name, _)| {
+            let step =
+                steps.binary_search_by(|step| step.stored.name().cmp(name)).ok().and_then(|at| steps.get(at));
+            step.is_none_or(|step| self.may_finish(&step.stored))
+        });
         let ends = concurrently(produced, |(name, produced)| {
             let target = target.clone();
             async move { (target.finish(&name, &produced).await, name, produced) }

@@ -2,6 +2,7 @@
 
 mod execution;
 mod plan;
+mod readiness;
 mod retention;
 mod standing;
 mod summary;
@@ -64,6 +65,10 @@ pub struct Args {
     /// Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION
     #[arg(long)]
     produce: bool,
+
+    /// Restore what there is of a backup that was not finished, or that has lost records in a repair
+    #[arg(long)]
+    partial: bool,
 
     /// Do not set the offsets of groups
     #[arg(long)]

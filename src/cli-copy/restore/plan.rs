@@ -75,6 +75,8 @@ pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
     pub(super) access: Access,
     pub(super) warnings: Vec<String>,
+    /// What prevents the restore, besides the reasons of single topics.
+    pub(super) refusals: Vec<String>,
 }
 
 impl Plan {
@@ -101,16 +103,21 @@ impl Plan {
             steps: Vec::new(),
             access: Access::default(),
             warnings: std::mem::take(&mut contents.warnings),
+            refusals: Vec::new(),
         };
         plan.survey(topics).await?;
         plan.skip_foreign_schemas(args);
         plan.choose_settings().await?;
         plan.choose_access(args, &contents);
+        plan.weigh_defects(args, contents.defects);
+        plan.check_groups().await;
+        plan.check_acls().await?;
+        plan.check_quotas().await;
         Ok(plan)
     }
 
     pub(super) fn is_refused(&self) -> bool {
-        self.steps.iter().any(|step| step.action == Action::Refuse)
+        !self.refusals.is_empty() || self.steps.iter().any(|step| step.action == Action::Refuse)
     }
 
     async fn survey(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
@@ -180,6 +187,12 @@ impl Plan {
         // Otherwise a repeated run would bring back what has been revoked since.
         let is_finished = !self.steps.is_empty() && !self.steps.iter().any(|it| it.action.writes_records());
         if is_finished && !args.access.acls {
+            let has_any = !contents.acls.is_empty() || !contents.quotas.is_empty();
+            if has_any && args.access.scope(&args.selection) == Scope::Cluster {
+                let warning =
+                    "the topics are already restored, so ACLs and quotas are stored only with '--acls'";
+                self.warnings.push(warning.to_owned());
+            }
             return;
         }
         let restored = self.steps.iter().filter(|step| step.action != Action::Skip).map(|step| &step.stored);

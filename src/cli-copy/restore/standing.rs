@@ -54,6 +54,10 @@ pub(super) struct Survey {
 /// The error is the reason for a refusal.
 type Verdict = Result<Action, String>;
 
+pub(super) fn allows(operations: i32, operation: Operation) -> bool {
+    operations == OPERATIONS_UNKNOWN || operations & (1 << operation.id()) != 0
+}
+
 impl Present {
     pub(super) fn is_empty(&self) -> bool {
         self.offsets.iter().all(Range::is_empty)
@@ -131,7 +135,7 @@ impl Present {
                     topic.partitions.first().map_or(0, |it| it.replica_nodes.len()),
                 )?,
                 offsets: vec![0..0; topic.partitions.len()],
-                may_write: operations == OPERATIONS_UNKNOWN || operations & (1 << Operation::Write.id()) != 0,
+                may_write: allows(operations, Operation::Write),
                 ..Self::default()
             };
             all.insert(name, present);

@@ -22,6 +22,7 @@ pub(super) fn announce(plan: &Plan, output: &mut Output) {
         ));
     }
     plan.warnings.iter().for_each(|warning| output.warn(warning));
+    plan.refusals.iter().for_each(|refusal| output.error(refusal));
     for step in plan.steps.iter().filter(|step| step.action == Action::Refuse) {
         let reason = step.reason.as_deref().unwrap_or_default();
         output.error(format_args!("topic {} cannot be restored: {reason}", step.stored.name()));
@@ -146,6 +147,7 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "records": outcome.map_or(0, |outcome| outcome.records),
         "bytes": outcome.map_or(0, |outcome| outcome.bytes),
         "warnings": plan.warnings,
+        "refusals": plan.refusals,
         "omissions": outcome.map(|outcome| outcome.omissions.as_slice()).unwrap_or_default(),
     })
 }

@@ -28,6 +28,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{BrokerId, random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
+pub use sender::init_producer_id;
 use sender::{Event, FlushResult, Sender};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
 use klamm_metadata::Image;
-use klamm_storage::backup::{Marker, Stage, log_options};
+use klamm_storage::backup::{Marker, Stage, is_complete, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
 use klamm_types::plural;
@@ -37,18 +37,26 @@ pub(super) fn finish_renames(disk: &dyn Disk, dir: &Path) -> Result<(), StartErr
 pub(super) fn open(
     directories: &LogDirectories,
     image: &Image,
+    listens: bool,
     now_ms: i64,
 ) -> Result<Option<OpenedBackup>, StartError> {
     let Some(directory) = directories.all().iter().find(|it| it.is_backup()) else { return Ok(None) };
     let (disk, path) = (&*directory.context().disk, directory.path());
     let Some(mut marker) = Marker::read(disk, path)? else { return Ok(None) };
+    let (dir, begins_to_listen) = (path.display(), listens && !marker.has_listened);
+    if begins_to_listen {
+        marker.has_listened = true;
+        marker.write(disk, path)?;
+        warn!("{dir} is a backup and is now served: 'klamm backup' can no longer continue it");
+    } else if marker.stage == Stage::Backup {
+        warn!("{dir} is a backup: if this command changes it, 'klamm backup' can no longer continue it");
+    }
+    if (begins_to_listen || marker.stage == Stage::Backup) && !is_complete(disk, path) {
+        warn!("the last run of the backup in {dir} did not finish, so it may lack records and group offsets");
+    }
     if marker.stage != Stage::Served {
         marker.stage = Stage::Opening;
         marker.write(disk, path)?;
-        warn!(
-            "{} is a backup and is now written to: 'klamm backup' can no longer continue it",
-            path.display()
-        );
         abort_transactions(directory, image, now_ms)?;
         marker.stage = Stage::Served;
         marker.write(disk, path)?;

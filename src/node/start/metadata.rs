@@ -38,13 +38,14 @@ pub(super) struct Opened {
 
 /// Claims the directories for this cluster, and starts the controller.
 pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, StartError> {
-    let Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated } = prepared;
+    let Prepared { config, clock, listens, endpoints, rules, certificates, calls, directories, validated } =
+        prepared;
     directories.claim(&cluster_id, validated.node_id, random::id)?;
     validated.restore_topic_ids(&directories)?;
     let (node_id, found, is_alone) = (validated.node_id, &validated.found, validated.is_alone);
     let is_adopted = found.is_adopted(node_id);
-    let config = match backup::open(&directories, found.image(), clock.now_ms())? {
-        Some(opened) => opened.configure(config, found.image(), !endpoints.is_empty()),
+    let config = match backup::open(&directories, found.image(), listens, clock.now_ms())? {
+        Some(opened) => opened.configure(config, found.image(), listens),
         None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
         None => enforcing(config, found.image().acls().count()),
     };

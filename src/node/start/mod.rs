@@ -63,6 +63,8 @@ impl NodeOptions {
 struct Prepared {
     config: BrokerConfig,
     clock: Arc<dyn Clock>,
+    /// False for the broker inside a command.
+    listens: bool,
     /// The advertised client endpoints.
     endpoints: Vec<BrokerEndpoint>,
     rules: SaslConfig,
@@ -96,7 +98,17 @@ impl RunningNode {
             backup::finish_renames(&*disk, &config.metadata_log_dir)?;
             let (directories, validated) = directories::lock(&disk, &config, listens)?;
             let directories = Arc::new(directories);
-            Ok(Prepared { config, clock, endpoints, rules, certificates, calls, directories, validated })
+            Ok(Prepared {
+                config,
+                clock,
+                listens,
+                endpoints,
+                rules,
+                certificates,
+                calls,
+                directories,
+                validated,
+            })
         })
         .await?;
         let mut ready = Ready {

@@ -68,6 +68,8 @@ impl Stage {
 pub struct Marker {
     pub source_cluster_id: String,
     pub stage: Stage,
+    /// A broker with listeners has run on it, and not only the one inside a command.
+    pub has_listened: bool,
     /// The operator has allowed retention, compaction and the expiration of offsets.
     pub is_released: bool,
     /// Renames that must all happen before the directory is written again, relative to it.
@@ -77,7 +79,13 @@ pub struct Marker {
 impl Marker {
     #[must_use]
     pub fn new(source_cluster_id: String) -> Self {
-        Self { source_cluster_id, stage: Stage::Backup, is_released: false, renames: Vec::new() }
+        Self {
+            source_cluster_id,
+            stage: Stage::Backup,
+            has_listened: false,
+            is_released: false,
+            renames: Vec::new(),
+        }
     }
 
     /// `None` if the directory is not a backup.
@@ -112,6 +120,7 @@ impl Marker {
         Some(Self {
             source_cluster_id: json["source_cluster_id"].as_str()?.to_owned(),
             stage: Stage::NAMES.into_iter().find(|(_, name)| json["stage"] == *name)?.0,
+            has_listened: json["listened"] == true,
             is_released: json["released"].as_bool()?,
             renames: renames.map(|pair| inside(&pair[0]).zip(inside(&pair[1]))).collect::<Option<_>>()?,
         })
@@ -124,6 +133,7 @@ impl Marker {
             "klamm_backup": VERSION,
             "source_cluster_id": self.source_cluster_id,
             "stage": self.stage.name(),
+            "listened": self.has_listened,
             "released": self.is_released,
             "renames": renames.collect::<Vec<_>>(),
         });
@@ -162,6 +172,18 @@ pub fn holds_records(directories: &LogDirectories) -> bool {
         let marker = Marker::read(&*directory.context().disk, directory.path());
         !marker.is_ok_and(|marker| marker.is_none_or(|marker| marker.is_released))
     })
+}
+
+/// Whether the last run that wrote to a backup is known to have ended with all records of its topics.
+#[must_use]
+pub fn is_complete(disk: &dyn Disk, dir: &Path) -> bool {
+    let read = |name: &str| serde_json::from_slice::<Value>(&read_small(disk, &dir.join(name)).ok()??).ok();
+    let entries = disk.list(dir).unwrap_or_default();
+    let last = entries.iter().filter_map(|entry| parse_run_file_name(&entry.name)).max();
+    // A run that was killed leaves no list, but its new topics are in the catalog.
+    last.and_then(|number| read(&run_file_name(number)))
+        .zip(read(CATALOG_FILE))
+        .is_some_and(|(run, catalog)| run["is_complete"] == true && run["topics"] == catalog["topics"])
 }
 
 /// The settings of a backup's logs, whatever their topics say. Segments are small, because a tool that copies the

@@ -23,6 +23,7 @@ use klamm_protocol::messages::produce_response::ProduceResponse;
 use klamm_protocol::{ErrorCode, Records};
 use klamm_types::{BrokerId, Uuid, duration_of_ms, task};
 use leaderless::Leaderless;
+pub use producer_id::init_producer_id;
 use request_limit::{PARTITION_OVERHEAD_BYTES, RequestLimit};
 use throttle::{ResumesAt, Throttling, resumed};
 use tokio::sync::{mpsc, oneshot, watch};

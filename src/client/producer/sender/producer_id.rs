@@ -22,7 +22,10 @@ impl Sender {
         };
         self.identity = ProducerIdState::Requested { failures };
         let cluster = self.cluster.clone();
-        self.spawn_task(async move { Event::ProducerIdReceived(init_producer_id(&cluster).await) });
+        self.spawn_task(async move {
+            let identity = init_producer_id(&cluster).await;
+            Event::ProducerIdReceived(identity.map(|(id, epoch)| ProducerIdAndEpoch { id, epoch }))
+        });
     }
 
     pub(super) fn on_producer_id(&mut self, identity: Result<ProducerIdAndEpoch, ClientError>) {
@@ -46,7 +49,8 @@ impl Sender {
     }
 }
 
-async fn init_producer_id(cluster: &Cluster) -> Result<ProducerIdAndEpoch, ClientError> {
+/// Asks once for the ID and epoch of a new idempotent producer.
+pub async fn init_producer_id(cluster: &Cluster) -> Result<(ProducerId, ProducerEpoch), ClientError> {
     let request = InitProducerIdRequest {
         transactional_id: None,
         transaction_timeout_ms: i32::MAX,
@@ -56,8 +60,5 @@ async fn init_producer_id(cluster: &Cluster) -> Result<ProducerIdAndEpoch, Clien
     };
     let response = cluster.any(&request).await?;
     BrokerError::check(response.error_code, || "InitProducerId".to_owned(), None)?;
-    Ok(ProducerIdAndEpoch {
-        id: ProducerId(response.producer_id),
-        epoch: ProducerEpoch(response.producer_epoch),
-    })
+    Ok((ProducerId(response.producer_id), ProducerEpoch(response.producer_epoch)))
 }

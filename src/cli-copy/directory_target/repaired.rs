@@ -1,0 +1,54 @@
+//! Deals with records that a repair has replaced by empty batches. As long as the source has them, their partition stops
+//! until it is cut there and copied again.
+
+use std::ops::Range;
+
+use klamm_types::TopicPartition;
+
+use super::store::Store;
+use crate::copier::{Cut, CutCause, Description};
+use crate::losses;
+
+impl Store {
+    pub(super) fn check_for_losses(&mut self, description: &Description) -> anyhow::Result<()> {
+        for (partition, bounds) in description.topics.iter().flat_map(|topic| topic.topic_partitions()) {
+            let source_start = bounds.map_or(0, |bounds| bounds.start);
+            let (gone, available): (Vec<_>, Vec<_>) =
+                self.losses(&partition)?.into_iter().partition(|lost| lost.end <= source_start);
+            self.notices.extend(gone.iter().map(|lost| {
+                format!("{}; the source no longer has them", losses::describe(&partition, lost))
+            }));
+            let Some(first) = available.first() else { continue };
+            if self.settings.cuts_at_losses {
+                self.cut(&Cut {
+                    partition,
+                    offset: first.start,
+                    leader_epoch: None,
+                    cause: CutCause::Diverged,
+                })?;
+            } else {
+                let what = losses::describe(&partition, first);
+                let why = format!(
+                    "{what}; the source still has them, so run again with '--cut' to copy from there on"
+                );
+                self.stopped.insert(partition, why);
+            }
+        }
+        Ok(())
+    }
+
+    fn losses(&self, partition: &TopicPartition) -> anyhow::Result<Vec<Range<i64>>> {
+        let Some(topic) = self.catalog.topics.get(partition.topic.as_str()) else { return Ok(Vec::new()) };
+        let slot = self.logs.get(partition)?;
+        let offsets = slot.start()..slot.log.log_end_offset();
+        let mut lost = losses::find(self.disk(), &slot.reader(), &offsets, (topic, partition.partition))?;
+        // An empty batch that has come again after a cut is the source's own.
+        let cuts = || self.catalog.topics.values().filter_map(|it| it.old_line.as_ref()?.cut.as_ref());
+        lost.retain(|it| {
+            !cuts().any(|cut| {
+                (cut.topic_id, cut.partition, cut.offset) == (topic.id, partition.partition, it.start)
+            })
+        });
+        Ok(lost)
+    }
+}

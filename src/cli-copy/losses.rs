@@ -1,0 +1,77 @@
+//! Finds the records that a backup has lost to damage. `verify --repair` leaves empty batches in their place, so the log
+//! looks intact afterward.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use anyhow::Context as _;
+use klamm_cli_base::backup::Topic;
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
+use klamm_storage::reader::LogReader;
+use klamm_storage::{DamageKind, Disk, StorageError};
+use klamm_types::{Offset, TopicPartition};
+
+const READ_BYTES: usize = 1 << 20;
+/// A segment that a repair has added has one empty batch for each leader epoch, and nothing else.
+const FILLED_SEGMENT_BYTES_MAX: u64 = 64 * BATCH_HEADER_SIZE as u64;
+
+/// Whether a batch only covers offsets. No producer has written it.
+pub fn is_filler(header: &BatchHeader) -> bool {
+    header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
+}
+
+/// The lost parts of `offsets`, in order. The gaps of `topic` are no losses. Only the segments that a repair may have touched
+/// are read: those beside a `.kept` file, and tiny ones.
+pub fn find(
+    disk: &dyn Disk,
+    reader: &LogReader,
+    offsets: &Range<Offset>,
+    (topic, partition): (&Topic, i32),
+) -> anyhow::Result<Vec<Range<i64>>> {
+    let entries =
+        disk.list(reader.dir()).with_context(|| format!("cannot read {}", reader.dir().display()))?;
+    let kept = entries.iter().filter(|entry| entry.name.rsplit('.').next() == Some("kept"));
+    let kept: BTreeSet<i64> = kept.filter_map(|entry| entry.name.split('.').next()?.parse().ok()).collect();
+    // The copier also covers the end of a compacted log with an empty batch.
+    let is_compacted = topic.settings.get("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+    if is_compacted && kept.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (segments, mut lost) = (reader.segments()?, Vec::new());
+    for (at, segment) in segments.iter().enumerate() {
+        let is_tiny = segment.bytes <= FILLED_SEGMENT_BYTES_MAX;
+        let is_filled = is_tiny && segment.bytes.is_multiple_of(BATCH_HEADER_SIZE as u64);
+        if is_filled || kept.contains(&segment.base.0) {
+            let end = segments.get(at + 1).map_or(offsets.end, |next| next.base.min(offsets.end));
+            lost.extend(fillers(reader, segment.base.max(offsets.start)..end)?);
+        }
+    }
+    let gaps = || topic.gaps.iter().filter(|gap| gap.partition == partition);
+    lost.retain(|it| !gaps().any(|gap| gap.start < it.end && it.start < gap.end));
+    Ok(lost)
+}
+
+/// Damage that is not repaired yet ends the search. It is reported by whatever reads the records.
+fn fillers(reader: &LogReader, offsets: Range<Offset>) -> Result<Vec<Range<i64>>, StorageError> {
+    let (mut cursor, mut found) = (reader.cursor(offsets.start), Vec::new());
+    while cursor.next_offset() < offsets.end {
+        match cursor.read(READ_BYTES, offsets.end) {
+            Ok(Some(bytes)) => {
+                let headers = batches(&bytes).map_while(Result::ok).map(|batch| batch.header);
+                found.extend(headers.filter(is_filler).map(|it| it.base_offset.0..it.next_offset().0));
+            }
+            Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => {}
+            Ok(None) | Err(StorageError::Damaged(_)) => break,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(found)
+}
+
+pub fn describe(partition: &TopicPartition, lost: &Range<i64>) -> String {
+    format!(
+        "offsets {} to {} of {partition} were lost to damage, and a repair has left them empty",
+        lost.start,
+        lost.end - 1
+    )
+}

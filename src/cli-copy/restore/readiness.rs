@@ -1,0 +1,122 @@
+//! The checks of a plan that are not about single topics: whether the backup is whole, and whether the target will take
+//! the groups, ACLs and quotas. They are stored last, but must fail before anything is written.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_cli_base::denial::not_authorized_message;
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::groups::requests;
+use klamm_cli_base::quotas::{self, QuotaEntity};
+use klamm_client::{ClientError, ConnectionError};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
+use klamm_security::authorization::Operation;
+
+use super::Args;
+use super::plan::Plan;
+use super::standing::allows;
+use crate::copier::Group;
+use crate::directory_source::merged_groups;
+
+/// The versions of Metadata that tell the authorized operations on the cluster.
+const CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
+
+impl Plan {
+    /// A finished topic is in use, so a later restore cannot add what this one lacks.
+    pub(super) fn weigh_defects(&mut self, args: &Args, defects: Vec<String>) {
+        if args.partial {
+            return self.warnings.extend(defects);
+        }
+        let remedy = "run 'klamm backup' again if the source is still there, or add '--partial' to restore what there is";
+        self.refusals.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
+    }
+
+    /// The members of a group would begin where their reset policy says, and commit that.
+    pub(super) async fn check_groups(&mut self) {
+        let steps = self.steps.iter().filter(|step| step.action.writes_records());
+        let groups = merged_groups(steps.flat_map(|step| step.stored.groups.clone()));
+        if groups.is_empty() {
+            return;
+        }
+        let (listed, errors) = requests::list(&self.cluster).await;
+        self.warnings
+            .extend(errors.iter().map(|error| format!("groups may have members in the target: {error}")));
+        let states: BTreeMap<&str, &str> =
+            listed.iter().map(|it| (it.group.as_str(), it.state.as_str())).collect();
+        for group in groups {
+            match states.get(group.name.as_str()).copied() {
+                None | Some("Dead" | "") => {}
+                Some("Empty") => {
+                    let warning = self.ahead(&group).await;
+                    self.warnings.extend(warning);
+                }
+                Some(_) => self.refusals.push(format!(
+                    "group {} has members in the target, so its offsets cannot be set; stop them, or use '--no-groups'",
+                    group.name
+                )),
+            }
+        }
+    }
+
+    /// A warning if a consumer has read from an unfinished topic, and has perhaps skipped records.
+    async fn ahead(&self, group: &Group) -> Option<String> {
+        if self.obstacle.is_some() {
+            return None;
+        }
+        let present =
+            klamm_client::Group::new(&self.cluster, &group.name).committed(None, false).await.ok()?;
+        group.offsets.iter().find_map(|it| {
+            let (name, partition) = (&group.name, it.topic_partition());
+            let offset = present.get(&partition)?.as_ref().ok()?.offset;
+            (offset > it.offset).then(|| {
+                format!(
+                    "group {name} stays at offset {offset} of {partition} in the target, although the backup has it \
+                     at {}; 'klamm groups reset' moves it back",
+                    it.offset
+                )
+            })
+        })
+    }
+
+    pub(super) async fn check_acls(&mut self) -> anyhow::Result<()> {
+        if self.access.acls.is_empty() {
+            return Ok(());
+        }
+        let connection = self.cluster.any_connection().await?;
+        let version = connection.version_of::<MetadataRequest>(*CLUSTER_OPERATIONS.end()).ok();
+        let Some(version) = version.filter(|it| CLUSTER_OPERATIONS.contains(it)) else { return Ok(()) };
+        let request = MetadataRequest {
+            topics: Some(Vec::new()),
+            include_cluster_authorized_operations: true,
+            ..Default::default()
+        };
+        let options = self.cluster.options();
+        let response = connection.start(&request, version, options.request_timeout)?.answer().await?;
+        if !allows(response.cluster_authorized_operations, Operation::Alter) {
+            let denial = not_authorized_message(options, "alter", "cluster");
+            self.refusals.push(format!("the ACLs cannot be restored: {denial}. '--no-acls' leaves them out"));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_quotas(&mut self) {
+        let mut errors = BTreeSet::new();
+        for quota in &self.access.quotas {
+            let values: Vec<_> =
+                quota.values.iter().map(|(key, value)| (key.as_str(), Some(*value))).collect();
+            let entity = QuotaEntity::new(quota.entity.clone());
+            let Err(error) = quotas::change(&self.cluster, &entity, values, true).await else { continue };
+            if let Some(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) =
+                error.downcast_ref()
+            {
+                self.warnings.push(
+                    "the quotas are left out: the target is too old to take them from a client".to_owned(),
+                );
+                return self.access.quotas.clear();
+            }
+            errors.insert(in_one_line(&error));
+        }
+        let refusal =
+            |error| format!("a quota cannot be restored: {error}. '--no-acls' leaves out ACLs and quotas");
+        self.refusals.extend(errors.into_iter().map(refusal));
+    }
+}
