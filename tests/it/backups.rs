@@ -229,6 +229,105 @@ fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
 }
 
 #[test]
+fn a_time_before_a_cut_restores_the_records_and_the_groups_of_that_time() {
+    let mut scene = Scene::new("--topic u:1");
+    produce(&scene.source, "u", 0..3);
+    let lagging_replica = copy_of(scene.source.dir());
+    produce(&scene.source, "u", 3..6);
+    scene.source.ask(&words("consume u -g reader -c 5")).well();
+    scene.back_up(&[]).well();
+    let (before, until) = (scene.saved("u"), crate::harness::now_ms().to_string());
+    scene.source = Serving::on(lagging_replica, &[]);
+    produce(&scene.source, "u", 10..15);
+    scene.back_up(&["--cut"]).well();
+    let target = Serving::start(&words("--set group.initial.rebalance.delay.ms=0"));
+    let said = target.ask(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
+    assert!(said.code == Some(0) && said.err.contains("are those of old.1.u"), "{said:?}");
+    assert_eq!(sorted(target.ask(&["consume", "u", "-e", "-f", EVERYTHING])), before);
+    assert_eq!(target.ask(&words("consume u -g reader -e")).well(), "5\n");
+}
+
+#[test]
+fn keep_needs_a_unit_and_spares_a_topic_that_may_no_longer_be_described() {
+    let authorizer = "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let scene = Scene::new(&format!("{authorizer} --set allow.everyone.if.no.acl.found=true"));
+    assert!(scene.back_up(&["--keep", "90"]).failed(2).contains("needs a unit"));
+    assert!(scene.back_up(&["x*"]).failed(1).contains("no topic of the source matches"));
+    scene.back_up(&[]).well();
+    scene.source.ask(&words("acls deny ANONYMOUS all topic:t")).well();
+    for _ in 0..2 {
+        assert!(scene.back_up(&["--keep", "1ms"]).failed(1).contains("'describe' on topic:t"));
+    }
+    scene.back_up(&words("--keep 1ms --exclude t")).well();
+    assert_eq!(scene.saved("t").len(), 20);
+}
+
+#[test]
+fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
+    let scene = Scene::new("");
+    scene.back_up(&[]).well();
+    let into = |dir: &Path| scene.source.ask(&["backup", dir.to_str().unwrap()]);
+    for line in ["topics create u", "offsets trim t:0=1 --execute", "groups reset g t --to latest --execute"]
+    {
+        let copy = scene.copy();
+        on(copy.path(), line).well();
+        assert!(into(copy.path()).failed(1).contains("has been written to since"), "{line}");
+    }
+    let served = Serving::on(scene.copy(), &[]);
+    assert!(into(copy_of(served.dir()).path()).failed(1).contains("has been written to since"));
+
+    for line in ["consume typo -g g -e", "topics delete typo --execute", "configs set topic:t retention.ms=x"]
+    {
+        on(scene.dir(), line).failed(1);
+    }
+    produce(&scene.source, "t", 20..25);
+    scene.back_up(&[]).well();
+    assert_eq!(scene.saved("t"), scene.given("t"));
+    scene.assert_sound();
+    assert_eq!(sorted(on(scene.dir(), "consume t -g g -e")).len(), 20);
+}
+
+#[test]
+fn a_coordinator_topic_that_a_failed_command_has_added_is_removed() {
+    let (source, backup) = (Serving::start(&[]), tempfile::tempdir().unwrap());
+    produce(&source, "t", 0..3);
+    let back_up = || source.ask(&["backup", backup.path().to_str().unwrap()]).well();
+    back_up();
+    on(backup.path(), "groups delete typo --execute");
+    on(backup.path(), "consume typo -g g -e").failed(1);
+    back_up();
+    assert!(!backup.path().join("__consumer_offsets-0").exists());
+    run(klamm().arg("verify").arg(backup.path())).well();
+}
+
+#[test]
+fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
+    let scene = Scene::new("--topic u:1");
+    for first in [0, 2, 4, 6] {
+        produce(&scene.source, "u", first..first + 2);
+    }
+    scene.back_up(&["u"]).well();
+    let segment = Path::new("u-0/00000000000000000000.log");
+    let whole = fs::read(scene.dir().join(segment)).unwrap();
+    let (half, mut flipped) = (whole.len() / 2, whole.clone());
+    flipped[half + 66] ^= 1;
+    for damaged in [&whole[..half], &whole[..half + 9], &flipped] {
+        let copy = scene.copy();
+        let dir = copy.path().to_str().unwrap();
+        fs::write(copy.path().join(segment), damaged).unwrap();
+        run(klamm().args(["verify", "--repair", dir])).well();
+        let ask = |line: &str| scene.source.ask(&words(&line.replace("DIR", dir)));
+        assert!(ask("restore DIR u --as v").failed(1).contains("offsets 4 to"));
+        ask("restore DIR u --as v --partial").well();
+        assert!(ask("backup DIR u").failed(1).contains("'--cut'"));
+        ask("backup DIR u --cut").well();
+        ask("backup DIR u").well();
+        ask("restore DIR u --as v").well();
+        assert_eq!(on(copy.path(), "consume u -e").well(), ask("consume u -e").well());
+    }
+}
+
+#[test]
 fn a_share_group_continues_on_a_copy() {
     let scene = Scene::new("--topic jobs:1");
     produce(&scene.source, "jobs", 0..4);

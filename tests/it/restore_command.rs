@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::now_ms;
-use crate::serving::{Said, Serving, klamm, send_signal};
+use crate::serving::{Said, Serving, klamm, run, send_signal};
 
 const BOTH_WAYS: [&[&str]; 2] = [&[], &["--produce"]];
 const DAY_MS: i64 = 86_400_000;
@@ -327,4 +327,107 @@ fn schemas_come_along_whole_unless_the_target_has_its_own() {
         (consume(&target, "_schemas", "%s"), consume(&target, "t", "%o").len()),
         (vec!["own".into()], 1)
     );
+}
+
+/// Everything is allowed until an ACL names the resource.
+fn lenient_target() -> Serving {
+    Serving::start(&[&AUTHORIZER[..3], &["allow.everyone.if.no.acl.found=true"]].concat())
+}
+
+#[test]
+fn a_group_with_members_refuses_the_restore() {
+    let copy = backup(&trimmed_source());
+    let target = Serving::start(&["--topic", "other:1", "--set", "group.initial.rebalance.delay.ms=0"]);
+    let mut member = klamm();
+    member.args(["consume", "other", "-g", "g", "-c", "1", "-b", target.address()]).stdout(Stdio::null());
+    let mut member = member.spawn().unwrap();
+    while !target.ask(&["groups", "list"]).well().contains("Stable") {
+        assert_eq!(member.try_wait().unwrap(), None);
+    }
+    let refusals = BOTH_WAYS.map(|way| restore(copy.path(), &target, way, &[]));
+    let without_groups = plan(copy.path(), &target, &["--no-groups"]);
+    member.kill().unwrap();
+    member.wait().unwrap();
+    for said in refusals {
+        assert!(said.failed(1).contains("group g has members"));
+    }
+    assert!(without_groups.well().contains("create"));
+}
+
+#[test]
+fn a_topic_stays_unfinished_until_its_groups_are_stored() {
+    let copy = backup(&trimmed_source());
+    for (way, offset) in BOTH_WAYS.into_iter().zip([4, 2]) {
+        let target = lenient_target();
+        target.ask(&["acls", "deny", "ANONYMOUS", "read", "group:g"]).well();
+        assert!(restore(copy.path(), &target, way, &[]).failed(1).contains("1 topic unfinished"));
+        target.ask(&["acls", "revoke", "ANONYMOUS", "read", "group:g", "--denials"]).well();
+        reset(&target, "g", "t", &(offset + 1).to_string());
+        let shown = plan(copy.path(), &target, way);
+        assert_eq!(shown.err.contains("group g stays at offset 5"), way.is_empty(), "{shown:?}");
+        assert!(shown.well().contains("resume"));
+        reset(&target, "g", "t", "earliest");
+        restore(copy.path(), &target, way, &[]).well();
+        assert_eq!(committed(&target, "g"), [offset]);
+    }
+}
+
+#[test]
+fn the_plan_refuses_acls_and_quotas_that_the_user_may_not_store() {
+    let source = Serving::start(&AUTHORIZER);
+    produce(&source, &["t"], "a\n");
+    source.ask(&["acls", "allow", "anna", "read", "topic:other"]).well();
+    source.ask(&["quotas", "set", "user:anna", "consumer_byte_rate=20MiB"]).well();
+    let (copy, target) = (backup(&source), lenient_target());
+    plan(copy.path(), &target, &[]).well();
+    target.ask(&["acls", "allow", "ANONYMOUS", "all", "cluster"]).well();
+    target.ask(&["acls", "deny", "ANONYMOUS", "alter,alter-configs", "cluster"]).well();
+    let said = restore(copy.path(), &target, &[], &[]).failed(1);
+    assert!(said.contains("'alter' on cluster") && said.contains("a quota cannot be restored"), "{said}");
+    assert!(!restore(copy.path(), &target, &[], &["--no-acls"]).well().contains("already"));
+    assert!(plan(copy.path(), &target, &[]).err.contains("stored only with '--acls'"));
+}
+
+#[test]
+fn what_no_run_has_finished_is_restored_only_on_request() {
+    let (source, target) = (trimmed_source(), Serving::start(&[]));
+    let copy = backup(&source);
+    produce(&source, &["u"], "a\n");
+    back_up(&source, copy.path());
+    // A run that is killed leaves no list.
+    let forget = |run| fs::remove_file(copy.path().join(format!("backup-run-{run:010}.json"))).unwrap();
+    forget(2);
+    assert!(plan(copy.path(), &target, &[]).failed(1).contains("has copied topic u to its end"));
+    plan(copy.path(), &target, &["t"]).well();
+    forget(1);
+    assert!(restore(copy.path(), &target, &[], &["t"]).failed(1).contains("--partial"));
+    restore(copy.path(), &target, &[], &["t", "--partial"]).well();
+    assert_eq!(consume(&target, "t", "%s"), ["c", "d", "e", "f"]);
+    let opened = run(klamm().args(["topics", "create", "v", "-d"]).arg(copy.path()));
+    assert!(opened.err.contains("may lack records and group offsets"), "{opened:?}");
+}
+
+#[test]
+fn a_time_before_all_records_is_pointed_out() {
+    let source = trimmed_source();
+    let shown = plan(backup(&source).path(), &source, &["t", "--as", "u", "--until", "2020-01-01"]);
+    assert!(shown.err.contains("topic t is restored empty"), "{shown:?}");
+}
+
+#[test]
+fn a_killed_backup_of_a_restored_topic_is_not_damaged() {
+    let (source, target) = (Serving::start(&[]), Serving::start(&[]));
+    produce(&source, &["t"], "a\nb\n");
+    restore(backup(&source).path(), &target, &[], &[]).well();
+    // The first producer of each cluster has ID 0.
+    produce(&target, &["t"], "c\n");
+    let copy = backup(&target);
+    // These are written by the first sync.
+    for file in [".kafka_cleanshutdown", "t-0/leader-epoch-checkpoint", "t-0/00000000000000000003.snapshot"] {
+        fs::remove_file(copy.path().join(file)).unwrap();
+    }
+    for file in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
+        fs::write(copy.path().join(file), "0\n0\n").unwrap();
+    }
+    run(klamm().arg("verify").arg(copy.path())).well();
 }
