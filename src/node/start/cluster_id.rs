@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_config::{ControllerAddress, QuorumConfig};
+use klamm_config::{BrokerConfig, ControllerAddress, QuorumConfig};
 use klamm_controller::describe_cluster;
 use klamm_net::frames::REQUEST_BYTES_MIN;
 use klamm_net::listener::SocketServer;
@@ -28,7 +28,8 @@ use tracing::{info, warn};
 
 use super::Prepared;
 use super::directories::Validated;
-use super::listeners::ControllerListeners;
+use super::exposure;
+use super::listeners::{ControllerListeners, warn_closed};
 use super::quorum::cluster_id_of_voters;
 use crate::error::StartError;
 use crate::shutdown::DRAIN_TIMEOUT;
@@ -94,6 +95,25 @@ impl ClusterIdDiscovery {
             gate.or_else(|| listeners.as_mut().map(|listeners| listeners.serve(service, config, clock)));
         let state = query_all(&prepared, quorum).await?;
         Ok(Self { prepared, listeners, gate, state })
+    }
+
+    /// For a node that has turned out to be alone: gives up the controller listeners, which have served nothing yet, if
+    /// they are more open than the client listeners. The node then runs with `standalone`.
+    pub(super) async fn close_if_exposed(&mut self, standalone: BrokerConfig) -> Result<(), StartError> {
+        let Some(why) = exposure::reason_to_close(&self.prepared.config) else {
+            for address in self.listeners.iter().flat_map(ControllerListeners::addresses) {
+                info!(%address, "other nodes can join this node at its controller listener");
+            }
+            return Ok(());
+        };
+        warn_closed(&why);
+        if let Some(gate) = self.gate.take() {
+            gate.close(DRAIN_TIMEOUT).await;
+        }
+        self.listeners = None;
+        self.prepared.calls = self.prepared.certificates.calls(&standalone, &self.prepared.clock)?;
+        self.prepared.config = standalone;
+        Ok(())
     }
 
     pub(super) fn prepared(&self) -> &Prepared {

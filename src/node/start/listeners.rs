@@ -10,7 +10,7 @@ use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_security::quotas::AddressRates;
 use klamm_server::{Certificates, ControllerRuntime, connection_limits};
 use klamm_types::Clock;
-use tracing::{info, warn};
+use tracing::warn;
 
 use crate::error::StartError;
 
@@ -57,18 +57,15 @@ pub(super) fn bind_controllers(
             Ok(side)
         });
         match accepting {
-            Ok(side) => {
-                for address in side.2.iter().flat_map(ControllerListeners::addresses) {
-                    info!(%address, "other nodes can join this node at its controller listener");
-                }
-                return Ok(side);
-            }
-            Err(why) => {
-                warn!("the controller listener stays closed, so no other node can join this one: {why}")
-            }
+            Ok(side) => return Ok(side),
+            Err(why) => warn_closed(&why),
         }
     }
     bind(config)
+}
+
+pub(super) fn warn_closed(why: &str) {
+    warn!("the controller listener stays closed, so no other node can join this one: {why}");
 }
 
 /// The controller listeners, and the runtime that serves them.

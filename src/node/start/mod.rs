@@ -7,6 +7,7 @@ mod broker;
 mod checks;
 mod cluster_id;
 mod directories;
+mod exposure;
 mod listeners;
 mod metadata;
 mod quorum;
@@ -88,6 +89,7 @@ impl RunningNode {
             (config, None)
         };
         let rules = SaslConfig::read(&config)?;
+        let configured = config.clone();
         let (config, certificates, controllers) = listeners::bind_controllers(config, listens, &clock)?;
         let listeners = if listens { listeners::bind_clients(&config, &certificates)? } else { Vec::new() };
         let calls = certificates.calls(&config, &clock)?;
@@ -118,8 +120,9 @@ impl RunningNode {
             metrics: metrics_listener.as_ref().map(|metrics_listener| metrics_listener.address().clone()),
         };
         let is_broker = prepared.config.quorum.as_ref().is_none_or(|quorum| quorum.is_broker);
-        let discovery = ClusterIdDiscovery::begin(prepared, controllers).await?;
+        let mut discovery = ClusterIdDiscovery::begin(prepared, controllers).await?;
         if discovery.prepared().validated.is_alone {
+            discovery.close_if_exposed(configured).await?;
             ready.controllers.clear();
         }
         if !is_broker && listens {
