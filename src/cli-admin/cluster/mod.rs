@@ -4,6 +4,7 @@ mod elect;
 mod features;
 mod nodes;
 mod quorum;
+mod share_coordinator;
 pub(crate) mod survey;
 mod wait;
 

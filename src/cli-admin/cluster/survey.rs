@@ -9,7 +9,8 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::{brokers, queries};
+use klamm_cli_base::brokers;
+use klamm_cli_base::queries::{self, LogDir};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -20,6 +21,7 @@ use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
 use super::quorum::{self, Quorum};
+use super::share_coordinator;
 use crate::reassign::ongoing_reassignments;
 
 /// How long a voter may take to fetch again. An idle one fetches every 500 ms.
@@ -101,6 +103,11 @@ impl Survey {
 
     pub(crate) fn is_answering(&self, broker: BrokerId) -> bool {
         self.answering.contains(&broker.0)
+    }
+
+    pub(crate) fn has_other_node_than(&self, id: i32) -> bool {
+        let voters = self.quorum.iter().flat_map(Quorum::voters).map(|voter| voter.id);
+        self.brokers.iter().copied().chain(voters).any(|other| other != id)
     }
 
     /// Records a retriable error as an obstacle, and returns any other.
@@ -210,22 +217,27 @@ impl Survey {
     }
 
     /// Fails if a broker has a topic that the metadata hides from this user, because its replicas went unexamined.
-    pub(crate) async fn check_complete(&self, cluster: &Cluster) -> Result<(), ClientError> {
-        let mut unlisted = BTreeSet::new();
+    /// Returns each broker's log directories.
+    pub(crate) async fn check_complete(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<BTreeMap<i32, Vec<LogDir>>, ClientError> {
+        let (mut unlisted, mut by_broker) = (BTreeSet::new(), BTreeMap::new());
         for &broker in &self.answering {
             let directories = queries::log_dirs(cluster, BrokerId(broker), None).await?;
             let replicas = directories.iter().flat_map(|directory| &directory.replicas);
             let topics = replicas.map(|replica| replica.partition.topic.as_str());
             unlisted.extend(topics.filter(|it| !self.metadata.topics.contains_key(*it)).map(str::to_owned));
+            by_broker.insert(broker, directories);
         }
         if unlisted.is_empty() {
-            return Ok(());
+            return Ok(by_broker);
         }
         let names: Vec<&str> = unlisted.iter().map(String::as_str).collect();
         let named = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
         let code = ErrorCode::TopicAuthorizationFailed;
         match named.topics.values().find(|topic| topic.error == code) {
-            None => Ok(()),
+            None => Ok(by_broker),
             Some(topic) => {
                 let message = Some("this command needs the permission to describe every topic".to_owned());
                 Err(BrokerError { code, about: format!("topic {}", topic.name), message }.into())
@@ -267,7 +279,7 @@ impl Unsettled {
     }
 }
 
-/// Asks `broker` itself. Fails while it is loading a group or transaction coordinator.
+/// Asks `broker` itself. Fails while it is loading a coordinator.
 async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, ClientError> {
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let metadata = ClusterMetadata::new(&cluster.send(broker, &request).await?);
@@ -281,6 +293,7 @@ async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, Clien
     let request = ListTransactionsRequest { producer_id_filters: vec![i64::MAX], ..Default::default() };
     let response = cluster.send(broker, &request).await?;
     BrokerError::check(response.error_code, || "its transaction coordinator".to_owned(), None)?;
+    share_coordinator::check_loaded(cluster, broker, &metadata).await?;
     Ok(Unsettled::of(&metadata))
 }
 

@@ -10,7 +10,7 @@ use klamm_observe::printable;
 use klamm_types::print_duration;
 use serde_json::json;
 
-use super::survey::{Obstacle, Survey, may_pass, topic_configs};
+use super::survey::{Obstacle, Survey, TopicConfigs, may_pass, topic_configs};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
@@ -20,13 +20,13 @@ const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(5);
 /// Wait until it is safe to stop the next node.
 ///
 /// That is when every broker is unfenced and answers, every replica is in sync, every voter has caught up with the
-/// quorum's leader, the group and transaction coordinators are loaded, and no partition is being reassigned. Partitions or
-/// a quorum that are too small to lose a node get a warning.
+/// quorum's leader, the coordinators are loaded, and no partition is being reassigned. If a partition or the quorum is
+/// then too small to lose a node, it exits with 4 at once, unless --allow-downtime is given.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("timeout", |timeout| timeout.default_value("10m").help("Exit with 4 if it is not safe after this time")),
     after_help = "\
-Exit code 4: it is still not safe after --timeout.
+Exit code 4: it is still not safe after --timeout, or a stop would cause an outage.
 
 Examples:
   klamm cluster wait -b kafka1:9092,kafka2:9092,kafka3:9092
@@ -34,7 +34,11 @@ Examples:
   klamm cluster wait --timeout 0 --json      # checks once"
 )]
 pub(super) struct Args {
-    /// Print one JSON object at the end: safe, waited_ms, waiting_for, warnings
+    /// Only warn of partitions and a quorum that would be unavailable during a stop
+    #[arg(long)]
+    allow_downtime: bool,
+
+    /// Print one JSON object at the end: safe, waited_ms, waiting_for, obstacles, warnings
     #[arg(long)]
     json: bool,
 
@@ -54,7 +58,7 @@ struct Poller {
 struct State {
     obstacles: Vec<Obstacle>,
     /// What waiting does not cure; known only once there are no obstacles.
-    warnings: Vec<Obstacle>,
+    interruptions: Vec<Obstacle>,
 }
 
 impl Poller {
@@ -68,19 +72,18 @@ impl Poller {
             return Ok(State { obstacles: survey.obstacles, ..State::default() });
         }
         survey.check_complete(cluster).await?;
-        let warnings = match topic_configs(cluster, None, &survey.metadata).await {
+        let interruptions = match topic_configs(cluster, None, &survey.metadata).await {
             Ok(configs) => survey.interruptions(None, &configs),
             Err(error) if may_pass(&error) => return Err(error),
             Err(error) => {
                 let found = format!("min.insync.replicas was not checked: {error}");
-                vec![Obstacle::new(
-                    "partitions",
-                    found,
-                    "allow this user to describe the topics' configurations",
-                )]
+                let remedy = "allow this user to describe the topics' configurations";
+                let mut known = survey.interruptions(None, &TopicConfigs::new());
+                known.push(Obstacle::new("partitions", found, remedy));
+                known
             }
         };
-        Ok(State { warnings, ..State::default() })
+        Ok(State { interruptions, ..State::default() })
     }
 }
 
@@ -131,14 +134,18 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             clock.wait(POLL_INTERVAL).await;
         };
         bar.finish_and_clear();
-        report(&state, clock.elapsed() - start, args.json, output)
+        report(&state, clock.elapsed() - start, args, output)
     })
 }
 
-fn report(state: &State, waited: Duration, is_json: bool, output: &mut Output) -> anyhow::Result<Exit> {
-    let is_safe = state.obstacles.is_empty();
+fn report(state: &State, waited: Duration, args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let (lasting, warnings) = state.interruptions.split_at(match args.allow_downtime {
+        true => 0,
+        false => state.interruptions.len(),
+    });
+    let is_safe = state.obstacles.is_empty() && lasting.is_empty();
     let waited_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX);
-    if is_json {
+    if args.json {
         let objects = |obstacles: &[Obstacle]| -> Vec<_> {
             let object =
                 |it: &Obstacle| json!({ "subject": it.subject, "found": it.found, "remedy": it.remedy });
@@ -148,17 +155,21 @@ fn report(state: &State, waited: Duration, is_json: bool, output: &mut Output) -
             "safe": is_safe,
             "waited_ms": waited_ms,
             "waiting_for": objects(&state.obstacles),
-            "warnings": objects(&state.warnings),
+            "obstacles": objects(lasting),
+            "warnings": objects(warnings),
         }))?;
     } else {
-        for Obstacle { subject, found, remedy } in state.obstacles.iter().chain(&state.warnings) {
+        for Obstacle { subject, found, remedy } in state.obstacles.iter().chain(&state.interruptions) {
             output.warn(format_args!("{subject}: {found}; {remedy}"));
         }
         let waited = print_duration(Duration::from_millis(waited_ms));
-        match (is_safe, state.warnings.is_empty()) {
+        match (is_safe, state.interruptions.is_empty()) {
             (true, true) => output.info("it is safe to stop the next node"),
             (true, false) => output.info("every node has caught up"),
-            (false, _) => output.error(format_args!("after {waited} it is still not safe to stop a node")),
+            (false, false) => output.error(format_args!(
+                "every node has caught up, but stopping one can cause an outage; to accept that, give --allow-downtime"
+            )),
+            (false, true) => output.error(format_args!("after {waited} it is still not safe to stop a node")),
         }
     }
     Ok(if is_safe { Exit::Done } else { Exit::Condition })

@@ -20,16 +20,17 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         features: supported_features().collect(),
         ..NodeReview::default()
     };
-    let findings = &mut review.findings;
+    let NodeReview { findings, klamm_findings, .. } = &mut review;
     match references::resolve(&mut layers) {
         Ok(warnings) => findings.extend(warnings.into_iter().map(|it| Finding::warning(SETTINGS, it, None))),
         Err(error) => {
             let remedy = "use Kafka's file, directory or environment provider, with the broker's environment";
-            findings.push(Finding::failed(SETTINGS, error.to_string(), Some(remedy.to_owned())));
+            let list = if has_other_provider(&layers) { &mut *klamm_findings } else { &mut *findings };
+            list.push(Finding::failed(SETTINGS, error.to_string(), Some(remedy.to_owned())));
             remove(&mut layers, |name| name.starts_with("config.providers"));
         }
     }
-    if remove_refused(&mut layers, findings) {
+    if remove_refused(&mut layers, findings, klamm_findings) {
         let warnings = references::add_jaas_file(&mut layers);
         findings.extend(warnings.into_iter().map(|warning| Finding::warning("sasl", warning, None)));
     }
@@ -38,19 +39,19 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         findings.push(Finding::warning(DIRECTORIES, found, None));
         return Ok(review);
     };
-    add_warnings(warnings, findings);
-    for (listener, sasl) in &config.sasl {
-        // Kerberos alone is among the refusals.
-        if sasl.mechanisms.len() > 1
-            && sasl.mechanisms.iter().any(|it| it.name.eq_ignore_ascii_case("GSSAPI"))
-        {
-            let found = format!("listener {listener}: klamm rejects the clients that use GSSAPI (Kerberos)");
-            let remedy = "move them to another mechanism, and remove GSSAPI from sasl.enabled.mechanisms";
-            findings.push(Finding::failed("sasl", found, Some(remedy.to_owned())));
+    // A plugin may supply the passwords and keys that klamm misses.
+    let has_plugins = klamm_findings.iter().any(|finding| !finding.is_ok);
+    add_warnings(warnings, klamm_findings);
+    add_kerberos(&config, klamm_findings);
+    let start = StartReview::of(&config);
+    for error in &start.refusals {
+        let finding = refusal(error);
+        let is_of_listener = matches!(error, StartError::Tls(_) | StartError::Login(_));
+        match is_of_listener && (has_plugins || finding.found.contains("GSSAPI")) {
+            true => klamm_findings.push(finding),
+            false => findings.push(finding),
         }
     }
-    let start = StartReview::of(&config);
-    findings.extend(start.refusals.iter().map(refusal));
     for path in &start.unformatted {
         let found = format!("{} has no meta.properties: no node has run there", path.display());
         let remedy = "run this command on the node's machine, in the working directory of its service";
@@ -62,13 +63,41 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         node_id: config.node_id.or(start.node_id),
         cluster_id: start.cluster_id,
         old_formats: start.old_formats,
+        beside_metadata: start.beside_metadata,
+        broker_client: start.broker_client,
+        controller_client: start.controller_client,
         config: Some(config),
         ..review
     })
 }
 
+fn add_kerberos(config: &BrokerConfig, findings: &mut Vec<Finding>) {
+    for (listener, sasl) in &config.sasl {
+        // Kerberos alone is among the refusals.
+        if sasl.mechanisms.len() > 1
+            && sasl.mechanisms.iter().any(|it| it.name.eq_ignore_ascii_case("GSSAPI"))
+        {
+            let found = format!("listener {listener}: klamm rejects the clients that use GSSAPI (Kerberos)");
+            let remedy = "move them to another mechanism, and remove GSSAPI from sasl.enabled.mechanisms";
+            findings.push(Finding::failed("sasl", found, Some(remedy.to_owned())));
+        }
+    }
+}
+
+/// Whether a configuration provider is not one of Kafka's own.
+fn has_other_provider(layers: &Layers) -> bool {
+    layers.file.iter().chain(&layers.flags).any(|(name, value)| {
+        let is_class = name.starts_with("config.providers.") && name.rsplit('.').next() == Some("class");
+        is_class && !value.trim().starts_with("org.apache.kafka.")
+    })
+}
+
 /// Reports and removes the settings that `serve` refuses, until the rest loads. Returns whether it does.
-fn remove_refused(layers: &mut Layers, findings: &mut Vec<Finding>) -> bool {
+fn remove_refused(
+    layers: &mut Layers,
+    findings: &mut Vec<Finding>,
+    klamm_findings: &mut Vec<Finding>,
+) -> bool {
     loop {
         let errors = match BrokerConfig::load(layers.clone()) {
             Ok(_) => return true,
@@ -84,8 +113,12 @@ fn remove_refused(layers: &mut Layers, findings: &mut Vec<Finding>) -> bool {
                 _ => (text.as_str(), "correct the file, or remove the setting"),
             };
             let finding = Finding::failed(SETTINGS, found, Some(remedy.to_owned()));
-            if !findings.contains(&finding) {
-                findings.push(finding);
+            let list = match error {
+                ConfigError::Unsupported { .. } | ConfigError::UnknownKey { .. } => &mut *klamm_findings,
+                _ => &mut *findings,
+            };
+            if !list.contains(&finding) {
+                list.push(finding);
             }
         }
         if !is_shorter {
@@ -130,7 +163,7 @@ fn refusal(error: &StartError) -> Finding {
             "correct the listener's sasl.* settings; if the broker has a JAAS file, give this command its KAFKA_OPTS",
         ),
         StartError::Override(_) => (SETTINGS, "correct the file, or remove the setting"),
-        _ => (DIRECTORIES, "'klamm serve' refuses the directories until this is resolved"),
+        _ => (DIRECTORIES, "resolve this before the node is stopped: 'klamm serve' refuses the directories"),
     };
     Finding::failed(step, error.to_string(), Some(remedy.to_owned()))
 }

@@ -3,7 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_client::ClientOptions;
 use klamm_config::BrokerConfig;
+use klamm_net::outgoing::ConnectionOptions;
 use klamm_server::{Certificates, SaslConfig, connection_limits};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::reader::LogReader;
@@ -27,6 +29,12 @@ pub struct StartReview {
     pub unformatted: Vec<PathBuf>,
     /// The partitions with a segment that begins in message format 0 or 1.
     pub old_formats: Vec<TopicPartition>,
+    /// The partitions in a separate `metadata.log.dir`. A start moves them to `log.dirs`.
+    pub beside_metadata: Vec<TopicPartition>,
+    /// With the certificate and the login that the node presents to other brokers.
+    pub broker_client: Option<ClientOptions>,
+    /// The same for controllers.
+    pub controller_client: Option<ClientOptions>,
 }
 
 impl StartReview {
@@ -41,12 +49,14 @@ impl StartReview {
         review.check_listeners(config);
         review.refuse(connection_limits::of(config).err());
         let paths = all_paths(config);
-        review.scan(&disk, &paths);
+        review.scan(&disk, &paths, config);
         let examine = || examine(&disk, config, &paths, true);
         // The running node may delete a snapshot or create a partition between two reads.
         match examine().or_else(|_| examine()) {
             Ok(validated) => {
-                review.check_listeners(&validated.found.image().broker_config(config, validated.node_id));
+                let config = validated.found.image().broker_config(config, validated.node_id);
+                review.check_listeners(&config);
+                review.load_credentials(&config);
             }
             Err(error) => review.refuse(Some(error)),
         }
@@ -81,7 +91,19 @@ impl StartReview {
         }
     }
 
-    fn scan(&mut self, disk: &Arc<dyn Disk>, paths: &[PathBuf]) {
+    /// [`Self::check_listeners`] reports what fails here.
+    fn load_credentials(&mut self, config: &BrokerConfig) {
+        let clock: Arc<dyn Clock> = SystemClock::new();
+        let Some(calls) = Certificates::load(config).ok().and_then(|it| it.calls(config, &clock).ok()) else {
+            return;
+        };
+        let client = |ConnectionOptions { tls, login, .. }: ConnectionOptions| {
+            Some(ClientOptions { tls, login, ..ClientOptions::default() })
+        };
+        (self.broker_client, self.controller_client) = (client(calls.brokers), client(calls.controllers));
+    }
+
+    fn scan(&mut self, disk: &Arc<dyn Disk>, paths: &[PathBuf], config: &BrokerConfig) {
         for path in paths {
             let scan = match DirectoryScan::read(&**disk, path) {
                 Ok(scan) => scan,
@@ -96,6 +118,9 @@ impl StartReview {
                     self.cluster_id = self.cluster_id.take().or(meta.cluster_id);
                 }
                 None => self.unformatted.push(path.clone()),
+            }
+            if !config.log_dirs.contains(path) {
+                self.beside_metadata.extend(scan.logs.iter().map(|log| log.partition.clone()));
             }
             for log in scan.logs {
                 match has_old_formats(disk, &log.path) {

@@ -33,7 +33,7 @@ class Pair:
         self.wait()
 
     def wait(self) -> None:
-        klamm_out("cluster", "wait", "--timeout", "90s", "-b", self.kafka.bootstrap, seconds=120)
+        klamm_out("cluster", "wait", "--allow-downtime", "--timeout", "90s", "-b", self.kafka.bootstrap, seconds=120)
 
     def ask(self, *args: Any) -> tuple[int, list[Any]]:
         code, out, _ = run_klamm(*args, "--json", "-b", self.kafka.bootstrap)

@@ -10,6 +10,7 @@ use klamm_protocol::ApiKey;
 use super::for_klamm::METADATA_VERSION;
 use super::{NodeReview, Subject};
 use crate::check::report::Finding;
+use crate::cluster::survey::some_of;
 
 /// The keys that Kafka requires and klamm does not; one of each row must be set.
 const REQUIRED: &[&[&str]] = &[
@@ -24,7 +25,23 @@ const RELEASES: &[(i16, &str)] =
     &[(21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")];
 
 pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
-    let mut findings = Vec::new();
+    let mut findings = review.findings.clone();
+    if review.config.is_none() && findings.iter().all(|finding| finding.is_ok) {
+        // These are why the directories went unexamined.
+        findings.extend(review.klamm_findings.iter().cloned());
+    }
+    if review.setting("log.dirs").or(review.setting("log.dir")).is_none() && review.cluster_id.is_none() {
+        let found = "the file has no log.dirs, so Apache Kafka would not find the node's directories";
+        findings.push(Finding::failed("settings", found, Some("add it to the file".to_owned())));
+    }
+    if !review.beside_metadata.is_empty() {
+        let found = format!(
+            "metadata.log.dir has partitions, which Apache Kafka would create again without their records: {}",
+            some_of(&review.beside_metadata)
+        );
+        let remedy = "first restart the node with this version of klamm, which moves them to log.dirs";
+        findings.push(Finding::failed("directories", found, Some(remedy.to_owned())));
+    }
     for keys in REQUIRED.iter().filter(|keys| keys.iter().all(|key| review.setting(key).is_none())) {
         let found = format!("Apache Kafka requires {}", keys.join(" or "));
         findings.push(Finding::failed("settings", found, Some("add it to the file".to_owned())));

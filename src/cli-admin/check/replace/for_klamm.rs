@@ -2,10 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_cli_base::queries;
-use klamm_client::{BrokerError, ClientError};
 use klamm_config::{Scope, broker_key, is_ignored_plugin, missing_successors, table};
-use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 
 use super::{NodeReview, Subject};
@@ -13,7 +10,6 @@ use crate::check::report::Finding;
 use crate::cluster::survey::some_of;
 
 pub(super) const METADATA_VERSION: &str = "metadata.version";
-const BROKER_RESOURCE: i8 = 4;
 /// The sources of a value in DescribeConfigs.
 const DYNAMIC: [i8; 2] = [2, 3];
 const DEFAULT: i8 = 5;
@@ -37,18 +33,18 @@ pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
         findings
             .push(zookeeper("settings", "zookeeper.connect without process.roles: this is ZooKeeper mode"));
     }
-    findings.extend(review.findings.iter().cloned());
+    findings.extend(review.klamm_findings.iter().chain(&review.findings).cloned());
     if findings.iter().all(|finding| finding.is_ok) {
         findings.insert(0, Finding::ok("start", "klamm accepts the settings, key stores and directories"));
     }
     findings
 }
 
-pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, ClientError> {
+pub(super) fn of_cluster(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = features(subject);
     findings.extend(topics(subject));
     findings.extend(old_formats(subject));
-    let settings = broker_settings(subject).await?;
+    let settings = &subject.settings;
     let dynamic = settings.values().filter(|setting| DYNAMIC.contains(&setting.config_source));
     let is_set = |name: &str| settings.get(name).is_some_and(|setting| setting.config_source != DEFAULT);
     findings.extend(dynamic.filter_map(|setting| dynamic_setting(setting, subject.review, is_set)));
@@ -67,7 +63,7 @@ pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, Cl
             ));
         }
     }
-    Ok(findings)
+    findings
 }
 
 fn features(subject: &Subject<'_>) -> Vec<Finding> {
@@ -148,28 +144,6 @@ fn old_formats(subject: &Subject<'_>) -> Vec<Finding> {
         findings.push(Finding::warning("formats", found, Some("let retention delete them".to_owned())));
     }
     findings
-}
-
-/// The cluster's defaults and, over them, the settings of the node if it is a running broker.
-async fn broker_settings(
-    subject: &Subject<'_>,
-) -> Result<BTreeMap<String, DescribeConfigsResourceResult>, ClientError> {
-    let names = [String::new()].into_iter().chain(subject.broker.map(|id| id.to_string()));
-    let resources = names.map(|name| DescribeConfigsResource {
-        resource_type: BROKER_RESOURCE,
-        resource_name: name.as_str().into(),
-        configuration_keys: None,
-        ..Default::default()
-    });
-    let mut results = queries::configs(subject.cluster, subject.broker, resources.collect(), false).await?;
-    results.sort_by_key(|result| result.resource_name.len());
-    let mut settings = BTreeMap::new();
-    for result in results {
-        let about = || "the brokers' configuration".to_owned();
-        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
-        settings.extend(result.configs.into_iter().map(|setting| (setting.name.to_string(), setting)));
-    }
-    Ok(settings)
 }
 
 fn dynamic_setting(

@@ -1,8 +1,10 @@
 //! `check --replace`: lists what stands in the way of replacing one node now. It only reads.
 
+mod credentials;
 mod for_kafka;
 mod for_klamm;
 mod identity;
+mod running;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,10 +13,12 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::programs::{self, Program};
-use klamm_client::{ClientError, Cluster};
+use klamm_client::{ClientError, ClientOptions, Cluster};
 use klamm_config::BrokerConfig;
+use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, TopicPartition, plural};
 
+use self::running::Settings;
 use super::report::{Finding, Report};
 use crate::cluster::survey::{Obstacle, Survey, TopicConfigs, topic_configs};
 
@@ -35,7 +39,16 @@ pub struct NodeReview {
     pub old_formats: Vec<TopicPartition>,
     /// The features that klamm supports: name, minimum and maximum level.
     pub features: Vec<(&'static str, i16, i16)>,
+    /// The partitions in a separate `metadata.log.dir`.
+    pub beside_metadata: Vec<TopicPartition>,
+    /// With the certificate and the login that the node presents to other brokers.
+    pub broker_client: Option<ClientOptions>,
+    /// The same for controllers.
+    pub controller_client: Option<ClientOptions>,
+    /// What holds for either program.
     pub findings: Vec<Finding>,
+    /// What holds only if klamm is to run next.
+    pub klamm_findings: Vec<Finding>,
 }
 
 impl NodeReview {
@@ -64,6 +77,7 @@ struct Subject<'a> {
     /// The finalized feature levels.
     levels: BTreeMap<String, i16>,
     topics: TopicConfigs,
+    settings: Settings,
 }
 
 pub(super) struct Replacement<'a> {
@@ -87,9 +101,11 @@ impl Replacement<'_> {
                 Err(error) => Err(error.downcast::<ClientError>()?),
             };
             if let Err(error) = examined {
-                let remedy = "run 'klamm check'; the user must be allowed to describe the cluster, every topic, and \
-                    their configurations";
-                findings.push(Finding::failed("cluster", error.to_string(), Some(remedy.to_owned())));
+                findings.push(Finding::failed(
+                    "cluster",
+                    error.to_string(),
+                    Some(remedy_for(&error).to_owned()),
+                ));
             }
             let mut report = Report::new(output, self.is_json);
             findings.iter().try_for_each(|finding| report.add(finding))?;
@@ -137,7 +153,7 @@ impl Replacement<'_> {
         }
         findings.extend(identity.findings);
         findings.extend(survey.obstacles.iter().map(failed));
-        survey.check_complete(cluster).await?;
+        let mut directories = survey.check_complete(cluster).await?;
         let topics = topic_configs(cluster, broker, &survey.metadata).await?;
         if node.is_some() {
             self.add_interruptions(
@@ -146,12 +162,21 @@ impl Replacement<'_> {
                 findings,
             );
         }
-        let subject = Subject { cluster, review, broker, levels, topics };
+        let settings = running::settings(cluster, broker).await?;
+        if let (Some(id), Some(config)) = (node, &review.config) {
+            findings.extend(running::log_dirs(config, &directories.remove(&id).unwrap_or_default()));
+            findings.extend(running::differences(review, config, &settings));
+            if survey.has_other_node_than(id) {
+                findings.extend(running::controller_ports(config, &settings, &survey, id));
+                findings.extend(credentials::check(review, config, &survey, id).await);
+            }
+        }
+        let subject = Subject { cluster, review, broker, levels, topics, settings };
         if self.successor == Successor::Kafka {
             findings.extend(for_kafka::of_cluster(&subject).await?);
             return Ok(());
         }
-        findings.extend(for_klamm::of_cluster(&subject).await?);
+        findings.extend(for_klamm::of_cluster(&subject));
         if program.is_some_and(|program| program != Program::Kafka) {
             let back = for_kafka::of_cluster(&subject).await?.into_iter().filter(|finding| !finding.is_ok);
             findings.extend(back.map(|finding| Finding::warning("way back", finding.found, finding.remedy)));
@@ -179,6 +204,18 @@ async fn program_of(cluster: &Cluster, survey: &Survey, id: i32) -> Option<Progr
     let voter = survey.quorum.iter().flat_map(|quorum| quorum.voters()).find(|voter| voter.id == id);
     nodes.extend(voter.map(|voter| (id, voter.address.clone())));
     programs::of_nodes(cluster, &nodes).await.remove(&id)
+}
+
+fn remedy_for(error: &ClientError) -> &'static str {
+    match error.code() {
+        Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::TopicAuthorizationFailed) => {
+            "allow this user to describe the cluster, every topic, and their configurations"
+        }
+        _ => {
+            "check that the brokers of -b are running and reachable; 'klamm check' with the same -b and -F shows \
+            which step of the connection fails"
+        }
+    }
 }
 
 fn failed(obstacle: &Obstacle) -> Finding {

@@ -1,0 +1,219 @@
+//! Compares a file with the node as it runs, to find a wrong file or a forgotten override. Only a broker can be asked
+//! for its settings and directories.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use klamm_cli_base::queries::{self, LogDir};
+use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_config::{
+    BrokerConfig, ConfigKey, ConfigSource, ListenAddress, Listener, METRICS_LISTENER, SecurityProtocol,
+    broker_key,
+};
+use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use klamm_types::{BrokerId, plural};
+
+use super::NodeReview;
+use crate::check::report::Finding;
+use crate::cluster::survey::Survey;
+
+const STEP: &str = "running";
+const BROKER_RESOURCE: i8 = 4;
+const REMEDY: &str = "correct the file, or give the node's overrides as --set KEY=VALUE; if the change is intended, \
+    first restart the node with it";
+const LISTENERS: &str = "listeners";
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+/// Other steps compare these by their meaning.
+const COMPARED_ELSEWHERE: &[&str] = &["broker.id", "log.dir", "log.dirs", "node.id"];
+/// The prefixes of the keys that decide who gets in, and with which rights.
+const SECURITY: &[&str] = &[
+    "allow.everyone.if.no.acl.found",
+    "authorizer.class.name",
+    "connections.max.reauth.ms",
+    "controller.listener.names",
+    "delegation.token.secret.key",
+    "inter.broker.listener.name",
+    "principal.builder.class",
+    "sasl.",
+    "security.inter.broker.protocol",
+    "ssl.",
+    "super.users",
+];
+/// The exceptions: the node's own key, which is loaded and tried, and Kerberos, which is unused without its mechanism.
+const NOT_SECURITY: &[&str] = &["sasl.kerberos.", "ssl.key"];
+
+pub(super) type Settings = BTreeMap<String, DescribeConfigsResourceResult>;
+
+/// The cluster's defaults and, over them, the settings of the node if it is a running broker.
+pub(super) async fn settings(cluster: &Cluster, broker: Option<BrokerId>) -> Result<Settings, ClientError> {
+    let names = [String::new()].into_iter().chain(broker.map(|id| id.to_string()));
+    let resources = names.map(|name| DescribeConfigsResource {
+        resource_type: BROKER_RESOURCE,
+        resource_name: name.as_str().into(),
+        configuration_keys: None,
+        ..Default::default()
+    });
+    let mut results = queries::configs(cluster, broker, resources.collect(), false).await?;
+    results.sort_by_key(|result| result.resource_name.len());
+    let mut settings = BTreeMap::new();
+    for result in results {
+        let about = || "the brokers' configuration".to_owned();
+        BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+        settings.extend(result.configs.into_iter().map(|setting| (setting.name.to_string(), setting)));
+    }
+    Ok(settings)
+}
+
+/// The directories of `running` that the file lacks.
+pub(super) fn log_dirs(config: &BrokerConfig, running: &[LogDir]) -> Vec<Finding> {
+    let resolved = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let is_listed = |path: &Path| {
+        // Earlier versions of klamm report a separate metadata directory too.
+        let mut listed = config.log_dirs.iter().chain([&config.metadata_log_dir]);
+        listed.any(|dir| resolved(dir) == resolved(path) || (path.is_relative() && dir.ends_with(path)))
+    };
+    let finding = |LogDir { path, error, replicas, .. }: &LogDir| match error {
+        Some(_) => Finding::warning(STEP, format!("log.dirs lacks {path}, which is offline"), None),
+        None => {
+            let found =
+                format!("log.dirs lacks {path}, where the node has {}", plural(replicas.len(), "replica"));
+            Finding::failed(STEP, found, Some(REMEDY.to_owned()))
+        }
+    };
+    running.iter().filter(|dir| !is_listed(Path::new(&dir.path))).map(finding).collect()
+}
+
+/// The node's static settings that the file lacks or changes.
+pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: &Settings) -> Vec<Finding> {
+    let is_static =
+        |it: &&DescribeConfigsResourceResult| it.config_source == ConfigSource::StaticBrokerConfig.id();
+    let mut findings = Vec::new();
+    for setting in settings.values().filter(is_static) {
+        let (name, running) = (setting.name.as_str(), setting.value.as_deref());
+        if COMPARED_ELSEWHERE.contains(&name) || is_kept(review, config, name, running) {
+            continue;
+        }
+        let has = running.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
+        let found = match review.settings.get(name) {
+            Some(own) => format!("the node runs with {has}, and the file has {}", own.trim()),
+            None => format!("the node runs with {has}, and the file lacks it"),
+        };
+        findings.push(match affects_security(config, name, running.unwrap_or_default()) {
+            true => Finding::failed(STEP, found, Some(REMEDY.to_owned())),
+            false => Finding::warning(STEP, found, Some(REMEDY.to_owned())),
+        });
+    }
+    findings
+}
+
+fn is_kept(review: &NodeReview, config: &BrokerConfig, name: &str, running: Option<&str>) -> bool {
+    let written = review.settings.get(name);
+    let Some(key) = broker_key(name) else { return written.is_some() };
+    // Passwords are hidden, and Kafka also hides the keys of plugins, such as super.users. The metrics listener is
+    // reported as it was bound.
+    let Some(running) = running.filter(|_| !key.is_sensitive() && name != METRICS_LISTENER) else {
+        return written.is_some() || (key.is_sensitive() && config.text(name).is_some());
+    };
+    // Without its override, a listener gets the broker's value.
+    let effective = config.text(if written.is_some() { name } else { key.name });
+    is_same(key, running, &effective.unwrap_or_default())
+        || written.is_some_and(|it| is_same(key, running, it))
+}
+
+fn is_same(key: &ConfigKey, one: &str, other: &str) -> bool {
+    one.trim() == other.trim()
+        || key.parse(one).is_ok_and(|one| key.parse(other).is_ok_and(|other| one == other))
+}
+
+/// Whether it matters for security that the file does not have the value `running`.
+fn affects_security(config: &BrokerConfig, name: &str, running: &str) -> bool {
+    match broker_key(name).map_or(name, |key| key.name) {
+        LISTENERS => config.listeners.iter().any(|listener| {
+            let before = address_in(running, listener);
+            let is_no_wider = before.is_some_and(|before| {
+                listener.address.is_local() || before.is_wildcard() || before == listener.address
+            });
+            listener.protocol == SecurityProtocol::Plaintext && !is_no_wider
+        }),
+        PROTOCOL_MAP => {
+            running.split(',').filter_map(|entry| entry.split_once(':')).any(|(name, protocol)| {
+                let mut named =
+                    config.listeners.iter().filter(|it| it.name.eq_ignore_ascii_case(name.trim()));
+                named.any(|it| !it.protocol.name().eq_ignore_ascii_case(protocol.trim()))
+            })
+        }
+        key => {
+            let is_among = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
+            is_among(SECURITY) && !is_among(NOT_SECURITY)
+        }
+    }
+}
+
+/// The address that a value of `listeners` gives to the listener of this name.
+fn address_in(listeners: &str, listener: &Listener) -> Option<ListenAddress> {
+    let mut entries = listeners.split(',').filter_map(|entry| entry.trim().split_once("://"));
+    let (_, address) = entries.find(|(name, _)| name.eq_ignore_ascii_case(&listener.name))?;
+    ListenAddress::parse(address).ok()
+}
+
+pub(super) fn port_of(address: &ListenAddress) -> Option<u16> {
+    match address {
+        ListenAddress::Tcp { port, .. } => Some(*port).filter(|port| *port != 0),
+        ListenAddress::Unix(_) => None,
+    }
+}
+
+/// The ports of controllers that are not those of the quorum. A value that the node runs with is right in any case,
+/// because ports may be forwarded.
+pub(super) fn controller_ports(
+    config: &BrokerConfig,
+    settings: &Settings,
+    survey: &Survey,
+    id: i32,
+) -> Vec<Finding> {
+    let voters = survey.quorum.iter().flat_map(|quorum| quorum.voters());
+    let ports: BTreeMap<i32, u16> = voters
+        .filter_map(|voter| Some((voter.id, voter.address.as_deref()?.rsplit(':').next()?.parse().ok()?)))
+        .collect();
+    let running = |name: &str| settings.get(name)?.value.as_deref();
+    let is_unchanged = |name: &str| match (broker_key(name), running(name)) {
+        (Some(key), Some(value)) => is_same(key, value, &config.text(name).unwrap_or_default()),
+        _ => false,
+    };
+    let mut found = Vec::new();
+    if let Some(quorum) = config.quorum.as_ref().filter(|_| !ports.is_empty()) {
+        for (voter, address) in quorum.voters.iter().filter(|_| !is_unchanged("controller.quorum.voters")) {
+            if let Some(port) = ports.get(voter).filter(|port| **port != address.port) {
+                let own = address.port;
+                found.push(format!(
+                    "controller.quorum.voters has port {own} for voter {voter}, which is at port {port}"
+                ));
+            }
+        }
+        let has_voter = quorum.bootstrap.iter().any(|server| ports.values().any(|port| *port == server.port));
+        if quorum.voters.is_empty() && !has_voter && !is_unchanged("controller.quorum.bootstrap.servers") {
+            found.push("controller.quorum.bootstrap.servers has the port of no voter".to_owned());
+        }
+    }
+    for listener in config.controller_listeners() {
+        let Some(own) = port_of(&listener.address) else { continue };
+        let expected = match running(LISTENERS) {
+            Some(listeners) => address_in(listeners, listener).as_ref().and_then(port_of),
+            // The quorum knows only the advertised port, of any one of the controller listeners.
+            None => ports.get(&id).copied().filter(|port| {
+                !config
+                    .advertised_listeners
+                    .iter()
+                    .any(|it| it.controller && port_of(&it.address) == Some(*port))
+            }),
+        };
+        if let Some(port) = expected.filter(|port| *port != own) {
+            found.push(format!(
+                "listener {} has port {own} in the file, but the node is at port {port}",
+                listener.name
+            ));
+        }
+    }
+    found.into_iter().map(|found| Finding::failed(STEP, found, Some(REMEDY.to_owned()))).collect()
+}
