@@ -1,6 +1,6 @@
 //! A node that is configured as the only voter: standalone until another node joins it at its controller listener.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 
 use klamm_metadata::MetadataRecord;
 
@@ -46,6 +46,53 @@ async fn a_sole_voter_whose_controller_port_is_taken_still_serves_clients() {
     nodes.start_all();
     assert!(nodes.log(0).contains("the controller listener stays closed"));
     assert_eq!(nodes.create(0, "alone", 1, 1).await, 0);
+}
+
+#[tokio::test]
+async fn a_controller_listener_without_the_clients_login_opens_only_on_request_or_for_known_nodes() {
+    let mut nodes = sole_voter();
+    let (client, controller) = (nodes.nodes[0].client, nodes.controllers[0]);
+    let protocols = "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
+    let jaas = "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"a\" password=\"b\" \
+            user_a=\"b\";";
+    nodes.set(0, "listener.security.protocol.map", protocols);
+    nodes.set(0, "inter.broker.listener.name", "PLAINTEXT");
+    nodes.set(0, "sasl.enabled.mechanisms", "PLAIN");
+    nodes.set(0, "sasl.mechanism.inter.broker.protocol", "PLAIN");
+    nodes.set(0, "listener.name.plaintext.plain.sasl.jaas.config", jaas);
+    let listens = |port: u16| TcpStream::connect(("127.0.0.1", port)).is_ok();
+    nodes.start_all();
+    assert!(listens(client) && !listens(controller));
+    nodes.until_logged(0, "controller.quorum.auto.join.enable=true").await;
+    assert_eq!(nodes.log(0).matches("the controller listener stays closed").count(), 1);
+
+    assert!(nodes.stop(0).success());
+    nodes.set(0, "controller.quorum.auto.join.enable", "true");
+    nodes.start_all();
+    let broker = nodes.add(2, &[]);
+    nodes.start_all();
+    assert!(nodes.stop(broker).success() && nodes.stop(0).success());
+
+    nodes.set(0, "controller.quorum.auto.join.enable", "false");
+    nodes.start_one(0);
+    assert!(listens(controller));
+}
+
+#[tokio::test]
+async fn a_controller_listener_on_all_interfaces_stays_closed_beside_a_loopback_listener() {
+    let mut nodes = sole_voter();
+    let (client, controller) = (nodes.nodes[0].client, nodes.controllers[0]);
+    nodes.set(0, "listeners", &format!("PLAINTEXT://127.0.0.1:{client},CONTROLLER://:{controller}"));
+    nodes.set(0, "controller.quorum.voters", "");
+    nodes.set(0, "controller.quorum.bootstrap.servers", &format!("127.0.0.1:{controller}"));
+    // A new directory first asks its bootstrap server, and a used one does not.
+    for topic in ["new", "used"] {
+        nodes.start_all();
+        assert!(TcpStream::connect(("127.0.0.1", controller)).is_err());
+        assert_eq!(nodes.create(0, topic, 1, 1).await, 0);
+        assert!(nodes.stop(0).success());
+    }
+    assert!(nodes.log(0).contains("is reachable from where no client listener is"));
 }
 
 /// Each node has its own loopback address, so that all can have the same controller port.

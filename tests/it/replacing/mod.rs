@@ -4,6 +4,7 @@
 mod check;
 mod old_formats;
 mod programs;
+mod running;
 mod wait;
 
 use serde_json::Value;

@@ -60,14 +60,29 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
 }
 
 #[test]
-fn what_waiting_cannot_cure_is_a_warning() {
+fn what_waiting_cannot_cure_fails_at_once_unless_downtime_is_allowed() {
     let broker = Serving::start(&["--topic", "orders"]);
-    let state = broker.ask(&["cluster", "wait", "--json"]).json().remove(0);
-    let warnings = state["warnings"].to_string();
-    assert!(
-        state["safe"] == true && warnings.contains("orders-0") && warnings.contains("majority"),
-        "{state}"
-    );
+    for (flags, code, field) in [(&[][..], 4, "obstacles"), (&["--allow-downtime"][..], 0, "warnings")] {
+        let said = broker.ask(&[&["cluster", "wait", "--json", "--timeout", "1h"][..], flags].concat());
+        let state: Value = serde_json::from_str(&said.out).unwrap();
+        assert_eq!((said.code, &state["safe"]), (Some(code), &Value::Bool(code == 0)), "{state}");
+        let named = state[field].to_string();
+        assert!(named.contains("orders-0") && named.contains("majority"), "{state}");
+    }
+}
+
+#[test]
+fn it_is_safe_only_with_a_replica_to_spare() {
+    let nodes = super::nodes_with_files();
+    let create = |name, replicas| {
+        nodes.done(&["topics", "create", name, "-r", replicas, "--config", "min.insync.replicas=2"], "");
+        wait_until_safe(&nodes);
+    };
+    create("spare", "3");
+    nodes.done(&["cluster", "wait", "--timeout", "2m"], "");
+    create("tight", "2");
+    let (code, objects) = ask(&nodes, &["cluster", "wait", "--timeout", "2m"]);
+    assert!(code == 4 && objects[0]["obstacles"].to_string().contains("fail: tight-0"), "{objects:?}");
 }
 
 #[test]
