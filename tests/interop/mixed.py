@@ -3,6 +3,7 @@
 Clients use a plaintext listener; `Layout.security` is what the nodes use among themselves."""
 
 import contextlib
+import random
 import subprocess
 import threading
 import time
@@ -212,20 +213,26 @@ class MixedCluster(Cluster):
         return self.nodes[found[-1]]
 
     def elect(self, wanted: MixedNode) -> None:
-        """No request chooses the quorum's leader. So the third voter is suspended until its log is behind (an idle leader writes
-        twice a second), and then the leader, until the others have missed it."""
+        """No request chooses the quorum's leader. So the third voter is suspended until its log is behind, and then the
+        leader, until the others have missed it."""
         for attempt in range(12):
             leader = self.quorum_leader()
             if leader is wanted:
                 return
             third = next(node for node in self.controllers if node not in (leader, wanted))
             third.pause()
-            time.sleep(1.3)
+            self.write_metadata(next(node for node in self.brokers if node is not third))
             leader.pause()
             third.resume()
             time.sleep(4 + attempt / 2)
             leader.resume()
         raise Mismatch(f"node {wanted.number} does not come to lead the quorum of {self.state()}")
+
+    def write_metadata(self, broker: MixedNode) -> None:
+        """Two records, since the first may answer a fetch that a suspended voter has sent already."""
+        for _ in range(2):
+            self.run("configs", "set", "client:unused", f"producer_byte_rate={random.randrange(1, 1 << 30)}", seconds=3,
+                     bootstrap=self.network.listener(broker.number))
 
     def leaders(self, topic: str) -> set[int]:
         return {part["leader"] for part in (self.partitions(topic) or {}).values()}

@@ -263,9 +263,9 @@ class Cluster:
             if not node.is_running():
                 raise Mismatch(f"node {node.number} ended by itself ({node.process and node.process.returncode}): {tail(node.out)}")
 
-    def run(self, *args, given=None, seconds=60):
+    def run(self, *args, given=None, seconds=60, bootstrap=None):
         """One of our commands among the clients: exit code, stdout, stderr."""
-        words = [*self.network.inside(CLIENTS), klamm(), *map(str, args), "-b", self.bootstrap]
+        words = [*self.network.inside(CLIENTS), klamm(), *map(str, args), "-b", bootstrap or self.bootstrap]
         try:
             done = subprocess.run(words, input=given, stdin=subprocess.DEVNULL if given is None else None, capture_output=True, timeout=seconds)
         except subprocess.TimeoutExpired:
