@@ -11,7 +11,6 @@ The combinations cover every pair of values; a sample runs one of them. The same
 
 import collections
 import contextlib
-import json
 import os
 import random
 import subprocess
@@ -21,7 +20,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 import mixed_load
-from harness import PEERS_HOME, ROOT, Book, Mismatch, World, expect, shorten, tail
+from harness import PEERS_HOME, ROOT, Book, Mismatch, World, expect, shorten, tail, wait_until
 from mixed import Kafka, Klamm, Layout, MixedCluster, MixedNode, Program
 from mixed_load import Load
 from nodes import PATIENCE
@@ -87,7 +86,7 @@ class Operator:
         node.start()
         self.wait()
         self.cluster.await_ready()
-        self.check_programs()
+        wait_until(f"`cluster nodes` shows {self.cluster.state()}", self.shows_programs, PATIENCE)
 
     def wait(self) -> None:
         code, out, err = self.cluster.run("cluster", "wait", "--timeout", f"{PATIENCE}s", seconds=2 * PATIENCE)
@@ -104,11 +103,11 @@ class Operator:
                 return
         raise Mismatch(f"check --replace of node {node.number}: exit {code} on {self.cluster.state()}:\n{(out + err).decode()}")
 
-    def check_programs(self) -> None:
-        """A separate controller may be unknown, since clients need not be let in there."""
-        shown = {row["node"]: row["program"] for row in map(json.loads, self.cluster.must("cluster", "nodes", "--json").splitlines())}
-        running = {number: node.program.kind for number, node in self.cluster.nodes.items() if node.is_broker or shown.get(number)}
-        expect("the programs that `cluster nodes` shows", {number: kind for number, kind in shown.items() if kind}, running)
+    def shows_programs(self) -> bool:
+        """A separate controller that does not let clients in is known only by its registration, which comes after its start."""
+        shown = {row["node"]: row["program"] for row in self.cluster.ask("cluster", "nodes") or []}
+        nodes = [node for node in self.cluster.nodes.values() if node.is_broker or shown.get(node.number)]
+        return all(shown.get(node.number) == node.program.kind for node in nodes)
 
     def choose(self, replaced: MixedNode) -> dict[str, MixedNode]:
         """Roles go to a program that has not held them yet, and then in turns, so that coordinators also call the other program."""
