@@ -43,7 +43,7 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "topics" -d 'List, descr
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "configs" -d 'Show and change the configuration of topics, brokers, groups and clients'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "quotas" -d 'Show and set quotas for users, clients and IP addresses'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "offsets" -d 'Look up offsets, and delete the oldest records of partitions'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "groups" -d 'List and describe consumer and share groups, monitor their lag, and reset or delete their offsets'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "groups" -d 'List and describe consumer, share and streams groups, monitor their lag, and reset or delete their offsets'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "metrics" -d 'Print or serve Prometheus metrics for any Kafka cluster, compatible with kafka_exporter'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "transactions" -d 'List, describe and abort transactions, and find hanging ones'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "schemas" -d 'List, register, check and delete schemas in any Confluent-compatible schema registry'
