@@ -1804,7 +1804,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__wait)
-            opts="-b -F -X -h --json --bootstrap --command-config --timeout --help"
+            opts="-b -F -X -h --allow-downtime --json --bootstrap --command-config --timeout --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2914,12 +2914,16 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__promote)
-            opts="-b -F -X -h --force --wait --execute --json --from --from-config --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --exclude --force --wait --execute --json --from --from-config --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --wait)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2964,7 +2968,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__run)
-            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --save-to --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
+            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --execute --save-to --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3034,12 +3038,16 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__status)
-            opts="-b -F -X -h --partitions --fail-above --json --from --from-config --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --exclude --partitions --fail-above --json --from --from-config --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --exclude)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --fail-above)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3894,7 +3902,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -F -X -h --exclude --until --run --as --replication-factor --config --produce --no-groups --acls --no-acls --execute --throttle --json --bootstrap --timeout --command-config --help"
+            opts="-r -c -b -F -X -h --exclude --until --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -305,14 +305,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often' -r
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long [default: keep everything]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long, as in 90d [default: keep everything]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election. They move to a topic old.N.TOPIC'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair. The records from there on move to a topic old.N.TOPIC'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -341,6 +341,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -l timeout -d 'Fail
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l produce -d 'Produce the records even into klamm, which does not keep offsets and needs no CLUSTER_ACTION'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l partial -d 'Restore what there is of a backup that was not finished, or that has lost records in a repair'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do not set the offsets of groups'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
@@ -354,7 +355,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l interval -d 'How often topics, settings, group offsets, ACLs and quotas are copied' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s r -l replication-factor -d 'The replication factor of new topics [default: the source\'s, or the number of brokers if that is lower]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l save-to -d 'Where the records are saved before they are cut' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l save-to -d 'Where records are saved before they are cut, and group offsets before they are failed back' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -365,11 +366,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l once -d 'Copy what the source has now, and exit'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l cut -d 'Where the source has lost records, as in an unclean election, save them and cut them from the copy'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l fail-back -d 'Turn topics of the target that were mirrored between these clusters into mirrors; what the target has written since the promotion is saved and cut. Implies --cut'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l execute -d 'With --fail-back, proceed even if that cuts records or undoes a promotion of the target; without this, only show the plan then'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l fail-above -d 'Exit with 4 if a mirror\'s lag exceeds this number of records or this time (30s, 5m), or there is no mirror; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l exclude -d 'Leave out these topics, in which * matches any text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l fail-above -d 'Exit with 4 if a mirror\'s lag exceeds this number of records or this time (30s, 5m), or a topic of the source has no mirror; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -379,6 +382,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l partitions -d 'Show each partition'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l json -d 'Print one JSON object for each topic'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l wait -d 'Exit with 4 and promote nothing if the source is still being written to after this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
@@ -386,7 +390,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Promote even if records are missing or transactions are open; with --from, first copy what can be read'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Promote even if records, topics or group offsets are missing or transactions are open; with --from, first copy what can be read'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l execute -d 'Promote; without this, only show what would be promoted'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l json -d 'Print one JSON object for each topic'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -927,7 +931,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s F -l command-config -d 'Read client properties from a file, as Kafka\'s tools do; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s X -d 'Set a client property by its Java or librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l timeout -d 'Exit with 4 if it is not safe after this time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l json -d 'Print one JSON object at the end: safe, waited_ms, waiting_for, warnings'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l allow-downtime -d 'Only warn of partitions and a quorum that would be unavailable during a stop'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -l json -d 'Print one JSON object at the end: safe, waited_ms, waiting_for, obstacles, warnings'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from wait" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -s b -l bootstrap -d 'Bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from id" -l timeout -d 'Fail if the brokers, or the process that holds the directory lock, do not respond within this time' -r
