@@ -25,7 +25,7 @@ fn against(broker: &Serving, other: &Path, more: &[&str]) -> Said {
 }
 
 #[track_caller]
-fn difference(said: Said) -> String {
+fn difference(said: &Said) -> String {
     assert_eq!(said.code, Some(3), "{said:?}");
     said.out.lines().next().unwrap().to_owned()
 }
@@ -39,10 +39,10 @@ fn a_backup_is_equal_until_the_source_grows() {
     assert_eq!((&rows[0]["to"], &rows[0]["equal"]), (&2.into(), &true.into()), "{rows:?}");
 
     produce(&source, &["t"], "c\n");
-    let line = difference(against(&source, copy.path(), &[]));
+    let line = difference(&against(&source, copy.path(), &[]));
     assert!(line.starts_with("difference: t-0: offset 2: records are on one side only"), "{line}");
     let reversed = run(klamm().args(["verify", "--against", source.address(), "-d"]).arg(copy.path()));
-    assert!(difference(reversed).contains(&format!("{}: has them", source.address())));
+    assert!(difference(&reversed).contains(&format!("{}: has them", source.address())));
     against(&source, copy.path(), &["--overlap"]).well();
 
     produce(&source, &["u"], "a\n");
@@ -59,7 +59,7 @@ fn a_backup_may_have_what_the_source_has_deleted() {
     let copy = backup(&source);
     source.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
     source.ask(&["topics", "delete", "gone", "--execute"]).well();
-    assert!(difference(against(&source, copy.path(), &[])).contains("topic gone: it is only in"));
+    assert!(difference(&against(&source, copy.path(), &[])).contains("topic gone: it is only in"));
     source.ask(&["backup", copy.path().to_str().unwrap()]).well();
     let said = against(&source, copy.path(), &[]);
     assert!(said.err.contains("topic t: 2 offsets were not compared"), "{said:?}");
@@ -67,7 +67,7 @@ fn a_backup_may_have_what_the_source_has_deleted() {
 
     produce(&source, &["t"], "missed\n");
     source.ask(&["offsets", "trim", "t:0=4", "--execute"]).well();
-    let line = difference(against(&source, copy.path(), &[]));
+    let line = difference(&against(&source, copy.path(), &[]));
     assert!(line.contains("offset 3: one log ends before the other starts"), "{line}");
 }
 
@@ -81,7 +81,7 @@ fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
     source.ask(&["offsets", "trim", "again:0=2", "--execute"]).well();
     served.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
     for (other, topic) in [(copy.path(), "again=t"), (Path::new(served.address()), "t")] {
-        let line = difference(against(&source, other, &[topic]));
+        let line = difference(&against(&source, other, &[topic]));
         assert!(line.contains("offsets 0-1: records are on one side only"), "{line}");
     }
     assert!(against(&source, Path::new(source.address()), &[]).failed(2).contains("are the same"));
@@ -102,7 +102,7 @@ fn the_first_batch_that_differs_is_named_and_so_is_damage() {
     let finding: serde_json::Value = serde_json::from_str(&said.out).unwrap();
     assert_eq!((&finding["offset"], &finding["held"][1]["sides"][0]), (&1.into(), &other.address().into()));
     other.ask(&["topics", "alter", "t", "-p", "2"]).well();
-    assert!(difference(compare(&[])).contains("partition counts differ"));
+    assert!(difference(&compare(&[])).contains("partition counts differ"));
 
     let copy = backup(&one);
     let segment = copy.path().join("t-0/00000000000000000000.log");
@@ -120,7 +120,7 @@ fn a_topic_can_have_another_name_on_the_other_side() {
     let copy = tempfile::tempdir().unwrap();
     copy_folder(&backup(&broker).path().join("t-0"), &copy.path().join("renamed-0"));
     against(&broker, copy.path(), &["t=renamed"]).well();
-    assert!(difference(against(&broker, copy.path(), &["t"])).contains("topic t: it is only in"));
+    assert!(difference(&against(&broker, copy.path(), &["t"])).contains("topic t: it is only in"));
 }
 
 #[test]
