@@ -170,7 +170,9 @@ impl MetadataRecord {
             (level < LEVEL_DIRECTORIES, level < LEVEL_ELIGIBLE_REPLICAS, level < LEVEL_CORDONED_DIRECTORIES);
         match self {
             Self::RegisterBroker(record) => {
-                directories && !record.log_dirs.is_empty() || cordoned && record.cordoned_log_dirs.is_some()
+                directories && !record.log_dirs.is_empty()
+                    || cordoned && record.cordoned_log_dirs.is_some()
+                    || level < LEVEL_MIGRATION && record.is_migrating_zk_broker
             }
             Self::Partition(record) => {
                 let has_eligible =
@@ -186,12 +188,13 @@ impl MetadataRecord {
         }
     }
 
-    /// The record without the directories, eligible leader replicas or cordoned directories that this level lacks.
+    /// The record without the fields that this level lacks.
     fn without_fields_newer_than(&self, level: i16) -> Self {
         let mut older = self.clone();
         match &mut older {
             Self::RegisterBroker(record) => {
                 record.cordoned_log_dirs = None;
+                record.is_migrating_zk_broker &= level >= LEVEL_MIGRATION;
                 if level < LEVEL_DIRECTORIES {
                     record.log_dirs = Vec::new();
                 }
