@@ -2,7 +2,7 @@
 every kind work (mixed_load.py). Nothing that was acknowledged is lost, doubled or out of order, the replicas are equal, and Kafka
 logs no metadata fault. In every mixed state admin requests work, and the two programs take turns as quorum leader and coordinators.
 
-The combinations cover every pair of values; a sample runs one of them. The same steps upgrade the last release of klamm.
+The combinations cover every pair of values; a sample runs one with combined nodes. The same steps upgrade the last release of klamm.
 
     SEED=7                the order of the nodes in an earlier run
     KLAMM_RELEASED=FILE   the binary of the last release; without it, it is built once from this repository's history
@@ -207,7 +207,9 @@ def cases(world: World, book: Book) -> None:
     book.case("the checker finds every violation that is planted", sound_checker)
     if world.target != "klamm":
         return
-    for kafka, layout in world.some(COMBINATIONS, 1):
+    # Six nodes take twice as long as three.
+    quick = [(kafka, layout) for kafka, layout in COMBINATIONS if layout.controllers == "combined"]
+    for kafka, layout in COMBINATIONS if world.sample is None else world.some(quick, 1):
         book.case(f"{kafka} to klamm and back: {layout}", run, world, [kafka, KLAMM, kafka], layout,
                   list(PROTOCOLS) if kafka == KAFKA_4 else [])
     if world.sample is None:
