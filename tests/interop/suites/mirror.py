@@ -9,7 +9,8 @@ from typing import Any
 from harness import Book, DriverError, Mismatch, World, expect, expect_in, klamm_out, run_klamm, wait_until
 from suites.compaction import EAGER, SETTINGS, TOPIC, is_clean, java, last_values
 
-QUICK = ["--set", "group.initial.rebalance.delay.ms=0"]
+QUICK = ["--set", "group.initial.rebalance.delay.ms=0", "--set", "offsets.topic.num.partitions=2",
+         "--set", "transaction.state.log.num.partitions=2"]
 MINUTE_MS = 60_000
 
 
