@@ -14,8 +14,8 @@ from harness import HERE, PEERS_HOME, Book, Mismatch, World, expect, klamm, klam
 from nodes import Cluster
 
 KILLS, SAMPLED_KILLS = 200, 12
-# Of these kills, so many in twenty hit the restore, which runs after the load has ended.
-RESTORE_SHARE = 3
+# The share of the kills that hit the restore, which runs after the load has ended.
+RESTORE_SHARE = 0.15
 PARTITIONS = 3
 SETTINGS = ["broker.session.timeout.ms=3000", "broker.heartbeat.interval.ms=500", "min.insync.replicas=2", "default.replication.factor=3",
             "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0"]
@@ -26,12 +26,12 @@ class Process:
     """A command that is started again after each kill, and must not end by itself."""
 
     def __init__(self, log: Path, words: Sequence[object]) -> None:
-        self.log, self.words = log, [str(word) for word in words]
+        self.log, self.errors, self.words = log, log.with_suffix(".err"), [str(word) for word in words]
         self.start()
 
     def start(self) -> None:
-        with open(self.log, "ab") as log:
-            self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=log, stderr=log)
+        with open(self.log, "ab") as log, open(self.errors, "ab") as errors:
+            self.process = subprocess.Popen(self.words, stdin=subprocess.PIPE, stdout=log, stderr=errors)
 
     def kill(self) -> None:
         self.process.kill()
@@ -39,7 +39,7 @@ class Process:
 
     def kill_and_start(self) -> None:
         if self.process.poll() is not None:
-            raise Mismatch(f"{self.log.name} ended by itself ({self.process.returncode}): {tail(self.log)}")
+            raise Mismatch(f"{self.log.name} ended by itself ({self.process.returncode}): {tail(self.errors)}")
         self.kill()
         self.start()
 
@@ -129,7 +129,7 @@ def copies_survive_kills(world: World) -> None:
     seed = world.sample.randrange(10**6) if world.sample else int(os.environ.get("SEED", time.time_ns() % 10**6))
     rng, folder = random.Random(seed), world.folder / "copy-kills"
     kills = SAMPLED_KILLS if world.sample else KILLS
-    restore_kills = max(kills * RESTORE_SHARE // 20, 2)
+    restore_kills = max(round(kills * RESTORE_SHARE), 2)
     source, target = (Cluster(folder / name, settings=SETTINGS, is_apart=False) for name in ("source", "target"))
     try:
         source.start()
