@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
-use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::groups::requests::concurrently;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
@@ -53,7 +53,7 @@ pub(super) struct Args {
     exclude: Vec<String>,
 
     /// Promote even if records, topics or group offsets are missing or transactions are open; with --from, first copy what can be read
-    #[arg(long, required_unless_present = "from")]
+    #[arg(long)]
     force: bool,
 
     /// Exit with 4 and promote nothing if the source is still being written to after this time
@@ -106,6 +106,11 @@ impl From<&MirrorTransaction> for Transaction {
 }
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    if args.clusters.from.is_none() && !args.force {
+        return Err(usage(
+            "give '--from SOURCE' for a planned promotion, which loses nothing, or '--force' if the source is lost",
+        ));
+    }
     copier::block_on(async {
         let target = args.clusters.target(output).await?;
         let source = match args.clusters.source(&target, output).await {

@@ -44,3 +44,10 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
     let from_directory = ask(&target, &format!("mirror run --once --from {}", source.dir().display()));
     assert!(from_directory.failed(2).contains("klamm restore"));
 }
+
+#[test]
+fn a_promotion_without_a_source_names_both_ways() {
+    let target = crate::serving::Serving::start(&[]);
+    let said = target.ask(&["mirror", "promote", "--execute"]).failed(2);
+    assert!(said.contains("'--from SOURCE'") && said.contains("'--force'"), "{said}");
+}
