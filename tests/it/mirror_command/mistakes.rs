@@ -47,7 +47,7 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
 
 #[test]
 fn a_promotion_without_a_source_names_both_ways() {
-    let target = crate::serving::Serving::start(&[]);
+    let target = broker();
     let said = target.ask(&["mirror", "promote", "--execute"]).failed(2);
     assert!(said.contains("'--from SOURCE'") && said.contains("'--force'"), "{said}");
 }
