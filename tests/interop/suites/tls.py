@@ -114,15 +114,17 @@ def renewed_under_load(world: World, cluster: Cluster) -> None:
     load = make_client(world, "confluent")
     try:
         load.start(folder=str(cluster.folder), topic="renewed")
+        wait_until("the load has begun", lambda: load.progress()["delivered"] > 0, 60)
         before = [shown(broker) for broker in cluster.brokers]
         for broker in cluster.brokers:
             renew(cluster.folder, broker)
         for broker, old in zip(cluster.brokers, before):
             wait_until("the node shows its new certificate", partial(shows_another, broker, old))
+        count = load.progress()["delivered"] + 20
+        wait_until("the load goes on", lambda: load.progress()["delivered"] > count, 60)
         told = load.stop()
     finally:
         load.close()
-    expect("some were sent", told["delivered"] > 50, True)
     cluster.has_each_once("renewed", told)
 
 
