@@ -1,16 +1,14 @@
-//! What a source holds besides its records. A backup stores this as JSON, so fields may be added but not renamed.
+//! What a source holds besides its records.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 pub use klamm_cli_base::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
-use serde::{Deserialize, Serialize};
-
-use super::text;
+use serde::Serialize;
 
 /// The selected part of a source. Groups are read before end offsets, so no group is ahead of its partition.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Description {
     pub cluster_id: Option<String>,
     /// When the reading began. Every record that was acknowledged by then is below its partition's end.
@@ -41,25 +39,21 @@ impl Description {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Topic {
-    #[serde(with = "text::topic_name")]
     pub name: TopicName,
     /// `None` before Kafka 2.8. The target then draws an ID and remembers it.
-    #[serde(with = "text::topic_id")]
     pub id: Option<Uuid>,
     pub replication_factor: i16,
     /// By partition number. `None` while a partition has no leader.
     pub partitions: Vec<Option<Bounds>>,
     /// The partitions' current leader epochs, or -1. Clients of the source may remember them, so a copy that takes over
     /// needs higher ones.
-    #[serde(default)]
     pub leader_epochs: Vec<i32>,
     /// The topic's own settings. `None` if they could not be read; a target then keeps those that it has.
     pub settings: Option<BTreeMap<String, String>>,
     /// The settings that decide which records are kept or accepted, if the topic takes them from its brokers'
     /// configuration and not from Kafka's defaults.
-    #[serde(default)]
     pub inherited_settings: BTreeMap<String, String>,
 }
 
@@ -99,7 +93,7 @@ impl Topic {
 }
 
 /// The offsets of a partition that can be read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Bounds {
     /// The log start offset.
     pub start: i64,
@@ -107,19 +101,17 @@ pub struct Bounds {
     pub end: i64,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Group {
     pub name: String,
     pub kind: GroupKind,
     /// Sorted by topic and partition.
     pub offsets: Vec<GroupOffset>,
     /// The group's own settings, such as `share.auto.offset.reset`.
-    #[serde(default)]
     pub settings: BTreeMap<String, String>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GroupKind {
     /// With the classic or the consumer protocol, or without members.
     Consumer,
@@ -129,9 +121,8 @@ pub enum GroupKind {
     Share,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupOffset {
-    #[serde(with = "text::topic_name")]
     pub topic: TopicName,
     pub partition: i32,
     pub offset: i64,
@@ -147,7 +138,7 @@ impl GroupOffset {
 }
 
 /// Something that could not be read from the source or applied to the target.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Omission {
     pub kind: OmissionKind,
     /// Empty if all of this kind are meant.
@@ -157,7 +148,7 @@ pub struct Omission {
     pub is_failure: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OmissionKind {
     Topic,

@@ -20,7 +20,6 @@ mod selection;
 mod signals;
 mod source;
 mod target;
-mod text;
 
 pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, Omission, OmissionKind, Quota, Topic,

@@ -5,11 +5,11 @@ use std::{fmt, io};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
-use serde::{Deserialize, Serialize};
+use serde::{Serialize, Serializer};
 
-use super::{Omission, text};
+use super::Omission;
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Report {
     /// Whether every partition has reached the end that it had at the start of the round.
     pub complete: bool,
@@ -28,9 +28,9 @@ pub struct Report {
     pub omissions: Vec<Omission>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PartitionReport {
-    #[serde(with = "text::topic_name")]
+    #[serde(serialize_with = "name_as_text")]
     pub topic: TopicName,
     pub partition: i32,
     /// The target's end. `None` if the target has not told it.
@@ -57,15 +57,19 @@ impl PartitionReport {
 }
 
 /// Offsets that the source deleted before they were copied.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Gap {
-    #[serde(with = "text::topic_name")]
+    #[serde(serialize_with = "name_as_text")]
     pub topic: TopicName,
     pub partition: i32,
     /// The first missing offset.
     pub from: i64,
     /// The offset after the last missing one.
     pub to: i64,
+}
+
+fn name_as_text<S: Serializer>(name: &TopicName, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(name.as_str())
 }
 
 impl fmt::Display for Gap {
