@@ -206,7 +206,7 @@ class Matrix:
             return
         word = cell.refusal()
         if word:
-            expect("Kafka accepts it", any(by_kafka.values()), word not in REFUSED_BY_KAFKA)
+            expect("Kafka accepts it", any(by_kafka.values()), word not in REFUSED_BY_KAFKA and not cell.may_exceed_kafka())
             expect("klamm accepts it in every role", all(map(all, by_klamm.values())), False)
             expect_in("the manual", word.lower(), (ROOT / "docs/certificates.md").read_text().lower())
             if not any(word in line and "openssl " in line for line in self.said.splitlines()):
