@@ -25,11 +25,20 @@ pub struct AbortedTransaction {
     /// Its first record in this partition.
     pub first_offset: Offset,
     pub last_offset: Offset,
-    /// The last stable offset once the marker was written.
+    /// The last stable offset once the marker was written, as stored. See [`Self::stable_below`].
     pub last_stable_offset: Offset,
 }
 
 impl AbortedTransaction {
+    /// Every transaction that starts below this offset had ended at the marker.
+    ///
+    /// A Kafka follower computes the last stable offset after it has read all batches of a fetch, and skips the entry's
+    /// own producer. So it may store the start of a later transaction, even with one of this producer in between.
+    #[must_use]
+    pub fn stable_below(&self) -> Offset {
+        self.last_stable_offset.min(self.last_offset.next())
+    }
+
     #[must_use]
     pub fn to_bytes(&self) -> [u8; ENTRY_SIZE] {
         let mut out = [0; ENTRY_SIZE];

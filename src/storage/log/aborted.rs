@@ -74,7 +74,7 @@ impl Log {
                     found.push(*aborted);
                 }
                 // When this one was aborted, no transaction that starts before `to` was still open.
-                if aborted.last_stable_offset >= to {
+                if aborted.stable_below() >= to {
                     return Ok(found);
                 }
             }

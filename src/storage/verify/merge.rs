@@ -9,7 +9,7 @@ use super::context::{Context, State};
 use super::entries::TimeEntry;
 use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 use super::producers::{End, Event, ProducerAnomaly, Producers};
-use super::transactions::Transactions;
+use super::transactions::{MarkerFindings, Transactions};
 use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
 use crate::checkpoint::LEADER_EPOCH_FILE;
 use crate::disk::read_small;
@@ -296,6 +296,10 @@ impl MergeState {
                 }
                 Event::Open { producer_id, offset, has_records } => {
                     self.producers.opened(producer_id, offset, has_records);
+                    if let Some(transactions) = &mut self.transactions {
+                        let wrong = transactions.opened(producer_id, offset);
+                        wrong.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
+                    }
                 }
                 Event::End(end) => self.ended(&path, &end, epochs)?,
                 Event::Snapshot(offset) => self.snapshot(context, offset)?,
@@ -327,9 +331,13 @@ impl MergeState {
         let (Some(aborted), Some(transactions)) = (aborted, &mut self.transactions) else { return Ok(()) };
         let is_certain = self.is_complete && !self.is_damaged;
         let reported = transactions.aborted(&aborted, is_certain)?;
+        self.report(reported);
+        Ok(())
+    }
+
+    fn report(&mut self, reported: MarkerFindings) {
         reported.findings.into_iter().for_each(|finding| self.findings.push(finding));
         reported.unless_cleaned.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
-        Ok(())
     }
 
     fn snapshot(&mut self, context: &Context, offset: Offset) -> io::Result<()> {
@@ -370,7 +378,7 @@ impl MergeState {
         if let Some(mut transactions) = self.transactions.take() {
             let left = transactions.left_over(context)?;
             if !self.segment.is_damaged {
-                left.into_iter().for_each(|finding| self.findings.push(finding));
+                self.report(left);
             }
         }
         Ok(())

@@ -4,7 +4,9 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::context::Context;
+use klamm_types::{Offset, ProducerId};
+
+use super::context::{Context, State};
 use super::finding::{Finding, Remedy, Severity};
 use super::producers::Aborted;
 use crate::disk::{Access, DiskFile};
@@ -31,6 +33,8 @@ pub(super) struct Transactions {
     position: u64,
     piece: Vec<u8>,
     piece_at: u64,
+    /// Entries of one producer whose last stable offset lies beyond their marker, with their positions.
+    ahead: Vec<(AbortedTransaction, u64)>,
 }
 
 impl Transactions {
@@ -43,7 +47,16 @@ impl Transactions {
         };
         let len = file.as_ref().map_or(Ok(0), |file| file.len())?;
         let severity = context.severity_of_index(slot);
-        Ok(Some(Self { path, severity, file, len, position: 0, piece: Vec::new(), piece_at: 0 }))
+        Ok(Some(Self {
+            path,
+            severity,
+            file,
+            len,
+            position: 0,
+            piece: Vec::new(),
+            piece_at: 0,
+            ahead: Vec::new(),
+        }))
     }
 
     /// Checks an abort marker against the next entries.
@@ -85,7 +98,7 @@ impl Transactions {
     }
 
     fn compare(
-        &self,
+        &mut self,
         entry: &AbortedTransaction,
         aborted: &Aborted,
         position: u64,
@@ -96,13 +109,9 @@ impl Transactions {
         if entry.producer_id != aborted.producer_id {
             let (listed, has) = (entry.producer_id, aborted.producer_id);
             result.findings.push(finding(format!("an entry has producer {listed}, its marker has {has}")));
-        } else if entry.first_offset > entry.last_offset
-            || entry.last_stable_offset > entry.last_offset.next()
-        {
-            let (first, stable) = (entry.first_offset, entry.last_stable_offset);
-            result
-                .findings
-                .push(finding(format!("an entry has first offset {first} and last stable offset {stable}")));
+        } else if entry.first_offset > entry.last_offset {
+            let what = format!("an entry has first offset {}, after its marker", entry.first_offset);
+            result.findings.push(finding(what));
         } else if aborted.first_offset.is_some_and(|first| first < entry.first_offset) {
             // Compaction only removes records, so the log cannot have an earlier batch than the entry.
             let what = format!(
@@ -112,7 +121,7 @@ impl Transactions {
             result.findings.push(finding(what));
         } else if is_certain {
             let has = (aborted.first_offset, aborted.last_stable_offset);
-            let listed = (Some(entry.first_offset), entry.last_stable_offset);
+            let listed = (Some(entry.first_offset), entry.stable_below());
             if listed != has {
                 let what = format!(
                     "an entry has first offset {} and last stable offset {}, the log {} and {}",
@@ -122,16 +131,41 @@ impl Transactions {
                     aborted.last_stable_offset
                 );
                 result.unless_cleaned.push(finding(what));
+            } else if entry.last_stable_offset != entry.stable_below() {
+                self.ahead.push((*entry, position));
             }
         }
     }
 
-    /// At the end of the segment, reports the entries without a marker.
-    pub(super) fn left_over(&mut self, context: &Context) -> io::Result<Vec<Finding>> {
+    /// Checks the entries that point beyond their marker against the next transaction of another producer.
+    pub(super) fn opened(&mut self, producer_id: ProducerId, offset: Offset) -> Vec<Finding> {
+        if self.ahead.last().is_none_or(|(entry, _)| entry.producer_id == producer_id) {
+            return Vec::new();
+        }
+        self.ahead.retain(|(entry, _)| entry.last_stable_offset != offset);
+        self.report_ahead()
+    }
+
+    fn report_ahead(&mut self) -> Vec<Finding> {
+        let finding = |(entry, position): (AbortedTransaction, u64)| {
+            let what = format!(
+                "an entry has last stable offset {}, the log {}",
+                entry.last_stable_offset,
+                entry.stable_below()
+            );
+            self.finding(what).at(position).of(entry.last_offset)
+        };
+        let findings = self.ahead.iter().copied().map(finding).collect();
+        self.ahead.clear();
+        findings
+    }
+
+    /// At the end of the segment, reports the entries that still wait for a marker or a transaction.
+    pub(super) fn left_over(&mut self, context: &Context) -> io::Result<MarkerFindings> {
+        let is_growing = context.state == State::Running;
         let mut found = Vec::new();
         while let Some(entry) = self.peek(&mut found)? {
-            let is_new = context.state == super::context::State::Running;
-            if !is_new {
+            if !is_growing {
                 let what = format!(
                     "an entry has a marker at {}, where the log has no abort marker",
                     entry.last_offset
@@ -140,7 +174,8 @@ impl Transactions {
             }
             self.position += ENTRY_SIZE as u64;
         }
-        Ok(found)
+        let unless_cleaned = if is_growing { Vec::new() } else { self.report_ahead() };
+        Ok(MarkerFindings { findings: found, unless_cleaned })
     }
 
     fn finding(&self, what: String) -> Finding {

@@ -1,10 +1,14 @@
 //! Idempotent and transactional producers, as a partition's leader sees them.
 
+use std::process::Command;
+
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_storage::{AbortedTransaction, AppendError, AppendOrigin, Log};
 use klamm_types::{Offset, ProducerId};
 
-use super::world::{EPOCH, NOW, World, append, batch, batch_of, marker, producer, records_from, values};
+use super::world::{
+    EPOCH, NOW, World, append, batch, batch_of, clean_hints, marker, producer, records_from, values,
+};
 
 fn try_append(log: &mut Log, bytes: &[u8]) -> Result<(i64, bool), AppendError> {
     let appended = log.append_as_leader(bytes, EPOCH, AppendOrigin::Client, NOW)?;
@@ -261,6 +265,33 @@ fn aborted_transactions_are_listed_for_what_they_reach_and_survive_both_stops() 
     check(&log);
     assert_eq!(log.last_stable_offset(), Offset(0));
     assert_eq!(values(&log).len(), 4);
+}
+
+/// A Kafka follower that gets all of this in one fetch stores 4 as the last stable offset of the first abort.
+#[test]
+fn a_last_stable_offset_beyond_its_marker_hides_no_abort_and_is_no_damage() {
+    let world = World::new();
+    let mut log = world.create();
+    for sequence in [0, 1] {
+        try_append(&mut log, &batch_of(transactional(1, sequence), 1)).unwrap();
+        end(&mut log, 1, 0, false, 0).unwrap();
+    }
+    try_append(&mut log, &batch_of(transactional(2, 0), 1)).unwrap();
+    end(&mut log, 2, 0, true, 0).unwrap();
+    log.close_clean().unwrap();
+    let index = world.path().join("00000000000000000000.txnindex");
+    let mut bytes = std::fs::read(&index).unwrap();
+    for (stable, code) in [(3_i64, 3), (5, 3), (1 << 40, 3), (4, 0)] {
+        bytes[26..34].copy_from_slice(&stable.to_be_bytes());
+        std::fs::write(&index, &bytes).unwrap();
+        let verified =
+            Command::new(env!("CARGO_BIN_EXE_klamm")).arg("verify").arg(world.path()).output().unwrap();
+        assert_eq!(verified.status.code(), Some(code), "{stable}: {verified:?}");
+    }
+    let (log, _) = world.open(clean_hints(&log));
+    let aborted = log.aborted_transactions(Offset(0), Offset(3)).unwrap();
+    let listed: Vec<_> = aborted.iter().map(|one| (one.first_offset.0, one.last_stable_offset.0)).collect();
+    assert_eq!(listed, [(0, 4), (2, 4)]);
 }
 
 #[test]
