@@ -10,27 +10,22 @@ const STEPS_PER_SECOND: u64 = 10;
 
 pub struct Throttle {
     bytes_per_second: Option<u64>,
-    /// When all bytes so far will have been paid for.
-    paid_at: Mutex<Duration>,
+    shared: Mutex<klamm_types::Throttle>,
 }
 
 impl Throttle {
     pub fn new(bytes_per_second: Option<u64>) -> Self {
-        Self { bytes_per_second, paid_at: Mutex::default() }
+        Self { bytes_per_second, shared: Mutex::default() }
     }
 
     pub fn step_bytes_max(&self) -> Option<u64> {
         self.bytes_per_second.map(|rate| rate / STEPS_PER_SECOND)
     }
 
-    /// Waits until `bytes` may pass. Time spent since `began_at` counts, but idle time is not saved up.
+    /// Waits until `bytes` may pass. Time spent since `began_at` counts.
     pub async fn admit(&self, clock: &dyn Clock, bytes: usize, began_at: Duration) {
         let Some(rate) = self.bytes_per_second.filter(|_| bytes > 0) else { return };
-        let paid_at = {
-            let mut paid_at = self.paid_at.lock();
-            *paid_at = began_at.max(*paid_at) + Duration::from_secs_f64(bytes as f64 / rate as f64);
-            *paid_at
-        };
-        clock.wait_until(paid_at).await;
+        let delay = self.shared.lock().delay_for(bytes as u64, rate as f64, began_at);
+        clock.wait_until(began_at + delay).await;
     }
 }

@@ -11,11 +11,9 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::backup::holds_records;
-use klamm_storage::cleaner::{
-    CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress, Throttle,
-};
+use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
 use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
-use klamm_types::{Uuid, duration_of_ms, random};
+use klamm_types::{Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};

@@ -22,14 +22,12 @@ mod cleaning;
 mod filter;
 mod groups;
 mod offset_map;
-mod throttle;
 mod transactions;
 
 pub use cleaning::{CleanerStats, Cleaning, Progress};
 pub(super) use filter::LastRecord;
 use klamm_config::TopicConfig;
 use thiserror::Error;
-pub use throttle::Throttle;
 
 use super::error::StorageError;
 

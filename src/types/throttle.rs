@@ -1,12 +1,11 @@
-//! Enforces `log.cleaner.io.max.bytes.per.second` by computing how long the cleaner must sleep. The caller passes the
-//! time.
+//! Limits bytes per second by computing how long a task must sleep. The caller passes the time.
 
 use std::time::Duration;
 
 /// The longest single delay, and so the longest time until a changed rate takes effect.
 const DELAY_MAX: Duration = Duration::from_secs(3_600);
 
-/// Shared by all concurrent cleanings.
+/// Shared by all tasks that the rate applies to. Idle time is not saved up.
 #[derive(Debug, Default)]
 pub struct Throttle {
     /// When the bytes recorded so far are within the rate.
@@ -14,7 +13,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// Records that `bytes` were read or written, and returns how long to sleep.
+    /// Records that `bytes` were read or written, and returns how long to sleep from `now`.
     pub fn delay_for(&mut self, bytes: u64, bytes_per_second: f64, now: Duration) -> Duration {
         let seconds = bytes as f64 / bytes_per_second.max(f64::MIN_POSITIVE);
         let cost = Duration::try_from_secs_f64(seconds).unwrap_or(DELAY_MAX).min(DELAY_MAX);
