@@ -74,4 +74,7 @@ pub enum RecordFault {
     /// A null header key.
     #[error("a header key has the invalid length {0}")]
     InvalidHeaderKeyLength(i32),
+    /// In a compressed message of format 0 or 1.
+    #[error("its offset {0} does not follow that of the previous record")]
+    OffsetOutOfOrder(i64),
 }

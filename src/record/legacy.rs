@@ -1,5 +1,4 @@
-//! Reads message formats v0 and v1, from before Kafka 0.11, for the inspection and replication of old logs. They are
-//! never built.
+//! Reads message formats v0 and v1, from before Kafka 0.11, and converts them to v2. They are never built.
 //!
 //! ```text
 //! | offset i64 | size i32 | CRC-32 u32 of what follows | magic i8 | attributes i8 | magic 1: timestamp i64
@@ -12,8 +11,11 @@ use flate2::Crc;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::batch::BatchRef;
-use super::compression::{Codec, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum};
-use super::error::BatchError;
+use super::builder::BatchBuilder;
+use super::compression::{
+    Codec, Compression, DecompressionLimits, Scratch, decompress_to_vec, fix_lz4_header_checksum,
+};
+use super::error::{BatchError, RecordFault};
 use super::header::{
     BatchFrame, BatchHeader, CODEC_MASK, LOG_APPEND_TIME_BIT, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, TimestampType,
 };
@@ -136,6 +138,35 @@ impl<'a> LegacyMessage<'a> {
             visit(message);
         }
         Ok(())
+    }
+
+    /// Checks the CRC, and appends a v2 batch with the same offsets, timestamps, keys and values to `out`.
+    pub fn convert(&self, codec: Codec, scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<(), BatchError> {
+        self.check_crc()?;
+        let mut builder = BatchBuilder::new(Compression::new(codec));
+        if self.timestamp_type() == Some(TimestampType::LogAppendTime) {
+            builder = builder.log_append_time(self.timestamp_ms);
+        }
+        let (mut first, mut last_delta, mut fault) = (None, -1, None);
+        self.for_each(&DecompressionLimits::default(), scratch, |inner| {
+            let delta = inner.offset.0.checked_sub(first.get_or_insert(inner.offset).0);
+            match delta.and_then(|delta| i32::try_from(delta).ok()).filter(|delta| *delta > last_delta) {
+                Some(delta) => {
+                    builder.append_at(delta, inner.timestamp_ms, inner.key, inner.value, []);
+                    last_delta = delta;
+                }
+                None => {
+                    let (index, offset) = (builder.record_count(), inner.offset.0);
+                    fault.get_or_insert(BatchError::Record {
+                        index,
+                        fault: RecordFault::OffsetOutOfOrder(offset),
+                    });
+                }
+            }
+        })?;
+        fault.map_or(Ok(()), Err)?;
+        let first = first.ok_or(BatchError::InvalidCount { count: 0 })?;
+        builder.at(first, LeaderEpoch::UNKNOWN).build_into(out)
     }
 }
 

@@ -27,8 +27,8 @@
 //! varint, -1 for null, bytes); value likewise; header count varint; each header a key (length varint,
 //! bytes) and a value (length varint, -1 for null, bytes). Varints are zigzag-encoded.
 //!
-//! Formats v0 and v1 are recognized and rejected wherever a batch is expected. [`LegacyMessage`] reads them for the
-//! inspection of old log directories, and [`first_replicated`] for a follower.
+//! Formats v0 and v1 are recognized and rejected wherever a batch is expected. [`LegacyMessage`] reads and
+//! converts them, and [`first_replicated`] reads them for a follower.
 //!
 //! Start with [`BatchHeader::parse`], [`batches`], [`BatchRef::records`], [`validate()`] and [`BatchBuilder`].
 

@@ -2,14 +2,10 @@
 //! 0.11 unchanged, and the rest of the client handles only format 2.
 
 use bytes::Bytes;
-use klamm_record::{
-    BatchBuilder, BatchError, BatchFrame, Compression, DecompressionLimits, LegacyMessage, MAGIC, Scratch,
-    TimestampType,
-};
-use klamm_types::LeaderEpoch;
+use klamm_record::{BatchError, BatchFrame, Codec, LegacyMessage, MAGIC, Scratch};
 
 /// Returns `bytes` unchanged if they contain only format 2. Otherwise returns all complete entries, with each legacy
-/// message converted to a single-record batch.
+/// message converted to an uncompressed batch.
 ///
 /// Fails only if the first entry is corrupt or truncated. A later error ends the result, so that the valid data is
 /// delivered first.
@@ -48,24 +44,14 @@ fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<u
         out.extend_from_slice(whole);
         return Ok(whole.len());
     }
-    let message = LegacyMessage::first(whole)?;
-    message.check_crc()?;
-    let stamped = message.timestamp_type() == Some(TimestampType::LogAppendTime);
-    let mut built = Err(BatchError::InvalidCount { count: 0 });
-    message.for_each(&DecompressionLimits::default(), scratch, |inner| {
-        let mut alone = BatchBuilder::new(Compression::NONE).at(inner.offset, LeaderEpoch::UNKNOWN);
-        if stamped {
-            alone = alone.log_append_time(inner.timestamp_ms);
-        }
-        alone.append(inner.timestamp_ms, inner.key, inner.value, []);
-        built = alone.build().map(|batch| out.extend_from_slice(&batch));
-    })?;
-    built.map(|()| whole.len())
+    LegacyMessage::first(whole)?.convert(Codec::None, scratch, out)?;
+    Ok(whole.len())
 }
 
 #[cfg(test)]
 mod tests {
-    use klamm_record::{Codec, batches};
+    use klamm_record::{BatchBuilder, Compression, DecompressionLimits, RecordFault, batches};
+    use klamm_types::LeaderEpoch;
 
     use super::*;
 
@@ -140,6 +126,20 @@ mod tests {
         assert!(matches!(up_convert(&damaged.clone().into()), Err(BatchError::CrcMismatch { .. })));
         let behind = [message(1, 0, Codec::None, b"a"), damaged].concat();
         assert_eq!(read(&behind.into()).len(), 1);
+    }
+
+    #[test]
+    fn inner_messages_keep_their_gaps_and_must_be_in_order() {
+        let wrapped = |offsets: [i64; 2]| {
+            let inner = offsets.map(|offset| message(0, offset, Codec::None, b"a")).concat();
+            let packed = klamm_record::compress(Codec::Gzip.into(), &inner).unwrap();
+            Bytes::from(message(0, offsets[1], Codec::Gzip, &packed))
+        };
+        assert_eq!(read(&wrapped([5, 9])).iter().map(|one| one.0).collect::<Vec<_>>(), [5, 9]);
+        for second in [5, 4, i64::MAX, i64::MIN] {
+            let fault = RecordFault::OffsetOutOfOrder(second);
+            assert_eq!(up_convert(&wrapped([5, second])), Err(BatchError::Record { index: 1, fault }));
+        }
     }
 
     /// Kafka's format 0 producers included the magic number in the checksum of an LZ4 frame header.

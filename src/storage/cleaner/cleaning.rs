@@ -6,10 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_record::{BatchHeader, BatchRef};
+use klamm_record::{BatchError, BatchHeader, BatchRef};
 use klamm_types::{Offset, TopicPartition};
 
-use super::filter::{Filter, Filtered};
+use super::conversion::Conversion;
+use super::filter::Filter;
 use super::groups::{SegmentSize, group_segments_by_size};
 use super::offset_map::OffsetMap;
 use super::transactions::CleanedTransactionMetadata;
@@ -98,6 +99,7 @@ pub struct Cleaning {
     source: Option<(usize, Arc<dyn DiskFile>)>,
     window: Vec<u8>,
     spill: Vec<u8>,
+    conversion: Conversion,
     /// Retained batches that are not written yet.
     retained: Vec<u8>,
     marks: Vec<BatchIndexInfo>,
@@ -142,6 +144,7 @@ impl Cleaning {
             source: None,
             window: vec![0; buffer_bytes],
             spill: Vec::new(),
+            conversion: Conversion::default(),
             retained: Vec::new(),
             marks: Vec::new(),
             groups: VecDeque::new(),
@@ -225,11 +228,12 @@ impl Cleaning {
         let mut is_full = false;
         while position - at.position < self.buffer_bytes as u64 && !is_full {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
-            if let Some(header) = scanned.header.filter(|header| header.last_offset() >= from) {
-                let bytes = scanner.bytes(&scanned, &mut self.spill);
-                let batch = BatchRef { header, bytes: bytes.map_err(StorageError::io("read", &path))? };
-                let indexed =
-                    self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map);
+            if scanned.last_offset >= from {
+                let bytes =
+                    scanner.bytes(&scanned, &mut self.spill).map_err(StorageError::io("read", &path))?;
+                let indexed = self.conversion.batch(&scanned, bytes).and_then(|batch| {
+                    self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map)
+                });
                 is_full = !indexed.map_err(|error| damaged(&path, &scanned, &error))?;
             }
             position = scanned.end();
@@ -301,20 +305,23 @@ impl Cleaning {
         let path = self.location.file(segment.base, Suffix::Log);
         let mut window = std::mem::take(&mut self.window);
         let mut spill = std::mem::take(&mut self.spill);
+        let mut conversion = std::mem::take(&mut self.conversion);
         let mut scanner = Scanner::new(&*file, at.position, segment.size, &mut window);
         let mut position = at.position;
         let mut split = None;
         while position - at.position < self.buffer_bytes as u64 {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
-            if !self.fits(&scanned) {
-                split = Some(scanned.base_offset);
+            let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
+            let batch =
+                conversion.batch(&scanned, bytes).map_err(|error| damaged(&path, &scanned, &error))?;
+            if !self.fits(&batch) {
+                split = Some(batch.header.base_offset);
                 break;
             }
-            let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
-            self.copy_batch(&scanned, bytes).map_err(|error| damaged(&path, &scanned, &error))?;
+            self.copy_batch(&batch).map_err(|error| damaged(&path, &scanned, &error))?;
             position = scanned.end();
         }
-        (self.window, self.spill) = (window, spill);
+        (self.window, self.spill, self.conversion) = (window, spill, conversion);
         let read = position - at.position;
         self.done.bytes_before += read;
         self.phase = match split {
@@ -327,28 +334,19 @@ impl Cleaning {
 
     /// Whether a batch fits the output segment: its offset must be within 2^31 of the base offset (KAFKA-6264), and its
     /// position below 2^31.
-    fn fits(&self, scanned: &ScannedBatch) -> bool {
+    fn fits(&self, batch: &BatchRef<'_>) -> bool {
         self.outputs.last().is_some_and(|output| {
             let position = output.segment.size + self.retained.len() as u64;
-            let is_new = position == 0 && scanned.base_offset == output.segment.base;
+            let is_new = position == 0 && batch.header.base_offset == output.segment.base;
             is_new
-                || output.segment.can_hold(scanned.last_offset)
-                    && position + scanned.size <= SEGMENT_BYTES_MAX
+                || output.segment.can_hold(batch.header.last_offset())
+                    && position + batch.bytes.len() as u64 <= SEGMENT_BYTES_MAX
         })
     }
 
-    fn copy_batch(&mut self, scanned: &ScannedBatch, bytes: &[u8]) -> Result<(), klamm_record::BatchError> {
+    fn copy_batch(&mut self, batch: &BatchRef<'_>) -> Result<(), BatchError> {
         let before = self.retained.len();
-        let filtered = match scanned.header {
-            Some(header) => {
-                let batch = BatchRef { header, bytes };
-                self.filter.filter(&batch, &mut self.txn_metadata, &self.map, &mut self.retained)?
-            }
-            None => {
-                self.retained.extend_from_slice(bytes);
-                Filtered { records_read: 1, records_retained: 1, ..Filtered::default() }
-            }
-        };
+        let filtered = self.filter.filter(batch, &mut self.txn_metadata, &self.map, &mut self.retained)?;
         self.done.records_before += filtered.records_read;
         self.done.records_after += filtered.records_retained;
         self.done.records_keyless += filtered.records_keyless;
@@ -357,11 +355,12 @@ impl Cleaning {
         }
         let size = (self.retained.len() - before) as u64;
         if size > 0 {
-            let max_timestamp_ms = match scanned.header {
-                Some(_) => BatchHeader::parse(&self.retained[before..])?.max_timestamp_ms,
-                None => scanned.max_timestamp_ms,
-            };
-            self.marks.push(BatchIndexInfo { size, last_offset: scanned.last_offset, max_timestamp_ms });
+            let max_timestamp_ms = BatchHeader::parse(&self.retained[before..])?.max_timestamp_ms;
+            self.marks.push(BatchIndexInfo {
+                size,
+                last_offset: batch.header.last_offset(),
+                max_timestamp_ms,
+            });
         }
         Ok(())
     }
@@ -444,7 +443,7 @@ impl Cleaning {
     }
 }
 
-fn damaged(path: &std::path::Path, scanned: &ScannedBatch, error: &klamm_record::BatchError) -> CleanError {
+fn damaged(path: &std::path::Path, scanned: &ScannedBatch, error: &BatchError) -> CleanError {
     let (offset, position) = (scanned.base_offset, scanned.position);
     StorageError::corrupt(path, format!("batch at offset {offset}, position {position}: {error}")).into()
 }

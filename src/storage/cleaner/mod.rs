@@ -15,10 +15,11 @@
 //! replace the segments that they cover.
 //!
 //! The active segment and everything above the last stable offset are never cleaned. The cleaner removes the same
-//! records as Kafka's. Batches of formats v0 and v1 are retained unchanged. The offset map is the only large
+//! records as Kafka's. Batches of formats v0 and v1 are converted to v2. The offset map is the only large
 //! allocation, and exists only during a round.
 
 mod cleaning;
+mod conversion;
 mod filter;
 mod groups;
 mod offset_map;

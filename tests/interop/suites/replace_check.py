@@ -4,7 +4,7 @@ import json
 import shutil
 from typing import Any
 
-from harness import ROOT, Book, KafkaBroker, KlammBroker, World, expect, expect_in, free_ports, klamm_out, run_klamm
+from harness import ROOT, Book, KafkaBroker, KlammBroker, World, expect, expect_in, free_ports, klamm_out, run_klamm, wait_until
 
 SEGMENT = "00000000000000000000.log"
 OLD = ["magic-0", "magic-1"]
@@ -34,6 +34,16 @@ class Pair:
 
     def wait(self) -> None:
         klamm_out("cluster", "wait", "--allow-downtime", "--timeout", "90s", "-b", self.kafka.bootstrap, seconds=120)
+
+    def replicate(self, topics: list[str], replicas: list[int]) -> None:
+        plan = {"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": replicas} for topic in topics]}
+        klamm_out("reassign", "run", "-", "-b", self.kafka.bootstrap, given=json.dumps(plan))
+        self.wait()
+
+    def dump(self, node: int, topic: str, ending: str, *more: str) -> list[Any]:
+        """Empty while the cleaner replaces the file."""
+        file = (self.folder / f"{node}/{topic}-0" / SEGMENT).with_suffix(ending)
+        return [json.loads(line) for line in run_klamm("dump-segment", "--json", *more, file)[1].splitlines()]
 
     def ask(self, *args: Any) -> tuple[int, list[Any]]:
         code, out, _ = run_klamm(*args, "--json", "-b", self.kafka.bootstrap)
@@ -74,12 +84,49 @@ def obstacles(pair: Pair) -> None:
 
 
 def old_formats(pair: Pair) -> None:
-    plan = {"version": 1, "partitions": [{"topic": topic, "partition": 0, "replicas": [1, 2]} for topic in OLD]}
-    klamm_out("reassign", "run", "-", "-b", pair.kafka.bootstrap, given=json.dumps(plan))
-    pair.wait()
+    pair.replicate(OLD, [1, 2])
     for topic in OLD:
         kafkas = (ROOT / f"testdata/kafka/old-magic/{topic}-0" / SEGMENT).read_bytes()
         expect(f"klamm's copy of {topic}", (pair.folder / f"2/{topic}-0" / SEGMENT).read_bytes(), kafkas)
+
+
+def compacted_old_formats(pair: Pair) -> None:
+    pair.replicate(OLD, [1, 2])
+    for topic in OLD:
+        klamm_out("configs", "set", f"topic:{topic}", "cleanup.policy=compact", "segment.ms=1", "-b", pair.kafka.bootstrap)
+    pair.wait()
+    for topic in OLD:
+        klamm_out("produce", topic, "--key", "other", "-b", pair.kafka.bootstrap, given="rolls the segment\n")
+
+    def is_converted(node: int, topic: str) -> bool:
+        return {batch.get("magic") for batch in pair.dump(node, topic, ".log")} == {2}
+
+    def content(node: int, topic: str) -> list[dict[str, Any]]:
+        """Without what depends on the time of the cleaning."""
+        rows = pair.dump(node, topic, ".log") + pair.dump(node, topic, ".log", "--print-data-log")
+        return [{name: row[name] for name in row.keys() - {"file", "delete_horizon", "base_timestamp", "size", "crc"}} for row in rows]
+
+    wait_until("both nodes have compacted", lambda: all(is_converted(node, topic) for node in (1, 2) for topic in OLD), 120)
+    for topic in OLD:
+        expect(topic, content(2, topic), content(1, topic))
+        expect("verify", run_klamm("verify", pair.folder / f"2/{topic}-0")[0], 0)
+
+
+def follower_aborts(world: World, pair: Pair) -> None:
+    """Kafka gets all transactions in one fetch, and stores the start of the second producer's with the first abort."""
+    klamm_out("topics", "create", "aborts", "--replica-assignment", "2", "-b", pair.kafka.bootstrap)
+    client = world.client("confluent", pair.kafka.bootstrap)
+    for name in ("first", "second"):
+        client.open(name=name, id=name, timeout=60_000)
+    for name, commit in [("first", False), ("first", False), ("second", True)]:
+        wait_until("the marker is written", lambda: not pair.ask("transactions", "list", "--state", "PrepareAbort")[1])
+        client.write(name=name, topics=["aborts"], values=[name])
+        client.end(name=name, commit=commit)
+    pair.replicate(["aborts"], [2, 1])
+    expect("Kafka's index", [entry["last_stable_offset"] for entry in pair.dump(1, "aborts", ".txnindex")], [4, 4])
+    copy = shutil.copytree(pair.folder / "1/aborts-0", pair.folder / "copy/aborts-0")
+    code, out, _ = run_klamm("verify", copy)
+    expect(f"verify: {out.decode()}", code, 0)
 
 
 def cases(world: World, book: Book) -> None:
@@ -90,3 +137,5 @@ def cases(world: World, book: Book) -> None:
     book.case("klamm's own topic keys are refused beside Kafka", lambda: own_keys(world, pair()))
     book.case("check --replace examines a running Kafka", lambda: obstacles(pair()))
     book.case("a klamm follower copies old message formats from Kafka", lambda: old_formats(pair()))
+    book.case("both programs compact old message formats into the same batches", lambda: compacted_old_formats(pair()))
+    book.case("verify accepts the transaction index of a Kafka follower", lambda: follower_aborts(world, pair()))

@@ -3,5 +3,6 @@
 mod broker;
 mod crash;
 mod edges;
+mod old_formats;
 mod workload;
 mod world;

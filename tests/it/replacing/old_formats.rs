@@ -7,7 +7,7 @@ use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
 
-use super::{ask, assert_lines, file_of, nodes_with_files, obstacles, wait_until_safe};
+use super::{ask, file_of, nodes_with_files, wait_until_safe};
 use crate::quorum_nodes::nodes::Nodes;
 
 const SEGMENT: &str = "00000000000000000000.log";
@@ -23,7 +23,7 @@ pub(super) async fn reassign(nodes: &Nodes, topic: &str, replicas: &[i32]) {
 }
 
 #[tokio::test]
-async fn followers_copy_old_messages_and_the_check_names_those_that_are_to_be_compacted() {
+async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     let mut nodes = nodes_with_files();
     for topic in TOPICS {
         nodes.done(
@@ -54,10 +54,10 @@ async fn followers_copy_old_messages_and_the_check_names_those_that_are_to_be_co
 
     nodes.done(&["configs", "set", "topic:magic-0", "cleanup.policy=compact"], "");
     let (code, findings) = ask(&nodes, &["check", "--replace", &file_of(&nodes, 0)]);
-    assert_eq!(code, 4);
-    assert_lines(&obstacles(&findings), &["cannot compact old message formats (0 and 1): magic-0-0"]);
-    let is_warned =
-        |it: &serde_json::Value| it["warning"] == true && it["found"].to_string().contains("magic-1-0");
+    assert_eq!(code, 0, "{findings:#?}");
+    let is_warned = |it: &serde_json::Value| {
+        it["warning"] == true && it["found"].to_string().contains("magic-0-0, magic-1-0")
+    };
     assert!(findings.iter().any(is_warned), "{findings:#?}");
 
     assert!(nodes.stop(0).success());

@@ -122,28 +122,17 @@ fn topics(subject: &Subject<'_>) -> Vec<Finding> {
     by_problem.into_iter().map(finding).collect()
 }
 
-/// klamm replicates and serves such messages. Its cleaner keeps them, even after it has removed a newer tombstone.
-fn old_formats(subject: &Subject<'_>) -> Vec<Finding> {
-    let is_compacted = |topic: &str| {
-        let policy = subject.topics.get(topic).and_then(|settings| settings.get("cleanup.policy"));
-        policy.is_some_and(|policy| policy.contains("compact"))
-    };
-    let (compacted, others): (BTreeSet<_>, BTreeSet<_>) =
-        subject.review.old_formats.iter().partition(|partition| is_compacted(partition.topic.as_str()));
-    let mut findings = Vec::new();
-    if !compacted.is_empty() {
-        let found = format!("klamm cannot compact old message formats (0 and 1): {}", some_of(compacted));
-        let remedy = "let Apache Kafka 4 compact them, which converts the messages, or copy the records into new topics";
-        findings.push(Finding::failed("formats", found, Some(remedy.to_owned())));
+fn old_formats(subject: &Subject<'_>) -> Option<Finding> {
+    let partitions: BTreeSet<_> = subject.review.old_formats.iter().collect();
+    if partitions.is_empty() {
+        return None;
     }
-    if !others.is_empty() {
-        let found = format!(
-            "old message formats (0 and 1), which klamm replicates and serves, but not to share groups: {}",
-            some_of(others)
-        );
-        findings.push(Finding::warning("formats", found, Some("let retention delete them".to_owned())));
-    }
-    findings
+    let found = format!(
+        "old message formats (0 and 1), which klamm replicates and serves, but not to share groups: {}",
+        some_of(partitions)
+    );
+    let remedy = "let retention delete them, or compaction convert them";
+    Some(Finding::warning("formats", found, Some(remedy.to_owned())))
 }
 
 fn dynamic_setting(
