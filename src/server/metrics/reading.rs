@@ -40,6 +40,8 @@ pub struct NodeReading {
     /// The online log directories and their space.
     pub directories: Vec<(String, DiskSpace)>,
     pub offline_directories: usize,
+    /// Each log directory, and whether it is cordoned.
+    pub cordons: Vec<(String, bool)>,
     /// When each listener's certificate expires, in seconds since the Unix epoch.
     pub certificates: Vec<(String, i64)>,
     pub process: Process,
@@ -126,6 +128,10 @@ impl NodeReading {
             channel: [tally.channel.requests(), tally.channel.answers()],
             directories: rooms.into_iter().flatten().collect(),
             offline_directories: failed + directories.failed().len(),
+            cordons: directories
+                .log_dirs()
+                .map(|it| (name(it.path()), directories.is_cordoned(it)))
+                .collect(),
             certificates: certificates.valid_until(),
             process: Process::now(),
             started,

@@ -270,6 +270,10 @@ static ROWS: &[Row] = &[
     }),
     node(gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that have failed."),
         |it, out| out.add([], it.offline_directories)),
+    node(gauge("kafka_log_logmanager_cordonedlogdirectorycount", "Log directories that take no new replicas."),
+        |it, out| out.add([], it.cordons.iter().filter(|(_, is_cordoned)| *is_cordoned).count())),
+    node(metric("kafka_log_logmanager_logdirectorycordoned", Kind::Gauge, &["logDirectory"], "1 if the log directory is cordoned, else 0."),
+        |it, out| it.cordons.iter().for_each(|(dir, is_cordoned)| out.add([dir], u8::from(*is_cordoned)))),
 
     // The controller
     node(gauge("kafka_controller_kafkacontroller_activecontrollercount", "1 on the active controller, else 0."),

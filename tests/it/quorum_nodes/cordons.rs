@@ -76,7 +76,8 @@ async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
         "node.id=1\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={closed},{open}\n{KEY}={closed}\n"
     );
     std::fs::write(&file, text).unwrap();
-    nodes.add(1, &["--config", file.to_str().unwrap()]);
+    let metrics = format!("127.0.0.1:{}", crate::ports::free_port());
+    nodes.add(1, &["--config", file.to_str().unwrap(), "--metrics", &metrics]);
     nodes.nodes[0].client = port;
     nodes.start_all();
     assert_eq!(nodes.create(0, "t", 4, 1).await, 0);
@@ -84,6 +85,11 @@ async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
     let described = nodes.done(&["log-dirs", "--json"], "");
     let is_cordoned = |line: &str| serde_json::from_str::<Value>(line).unwrap()["is_cordoned"] == true;
     assert_eq!(described.lines().map(is_cordoned).collect::<Vec<_>>(), [true, false]);
+    let page = crate::metrics::page(&metrics);
+    let gauge = |dir: &str, value: u8| format!("logdirectorycordoned{{logDirectory=\"{dir}\"}} {value}\n");
+    for line in ["cordonedlogdirectorycount 1\n".to_owned(), gauge(&closed, 1), gauge(&open, 0)] {
+        assert!(page.contains(&format!("\nkafka_log_logmanager_{line}")), "{line}{page}");
+    }
     let move_back = ["log-dirs", "move", &format!("t:0={closed}")];
     assert!(stderr_of_failure(&nodes, &move_back).contains("has cordoned it"));
 
