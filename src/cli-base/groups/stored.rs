@@ -322,7 +322,7 @@ impl StoredGroup {
     /// The state that its coordinator would report after loading.
     fn state(&self) -> &'static str {
         let has_members = match self.epoch {
-            Some(_) if self.is_streams => !self.streams.members().is_empty(),
+            Some(_) if self.is_streams => self.streams.has_members(),
             Some(_) => !self.members.is_empty(),
             None => self.classic.as_ref().is_some_and(|classic| !classic.members.is_empty()),
         };

@@ -58,6 +58,10 @@ impl StoredStreams {
         self.members.entry(id.to_owned()).or_insert_with(new)
     }
 
+    pub(super) fn has_members(&self) -> bool {
+        !self.members.is_empty()
+    }
+
     pub(super) fn members(&self) -> Vec<MemberView> {
         let complete = |member: &MemberView| {
             let active = member.streams.iter().map(|streams| &streams.active_tasks);

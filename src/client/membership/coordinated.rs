@@ -177,43 +177,24 @@ type Counts = Vec<(String, Result<usize, BrokerError>)>;
 
 /// The member count of each group. All must be of the same `kind`.
 async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Result<Counts, ClientError> {
-    let counted = |name: &Str, code: i16, message: Option<&Str>, count: usize| {
-        let checked = BrokerError::check(code, || format!("group {name}"), message.map(|message| &**message));
-        (name.to_string(), checked.map(|()| count))
-    };
+    // The four responses have fields of the same names, but no common type.
+    macro_rules! count {
+        ($request:ident, $field:ident) => {{
+            let response =
+                connection.call(&$request { $field: names.to_vec(), ..Default::default() }).await?;
+            let counts = response.groups.iter().map(|group| {
+                let (name, message) = (&group.group_id, group.error_message.as_deref());
+                let checked = BrokerError::check(group.error_code, || format!("group {name}"), message);
+                (name.to_string(), checked.map(|()| group.members.len()))
+            });
+            Ok(counts.collect())
+        }};
+    }
     match kind {
-        "classic" => {
-            let request = DescribeGroupsRequest { groups: names.to_vec(), ..Default::default() };
-            let groups = connection.call(&request).await?.groups;
-            let count = groups.iter().map(|group| {
-                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
-            });
-            Ok(count.collect())
-        }
-        "consumer" => {
-            let request = ConsumerGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
-            let groups = connection.call(&request).await?.groups;
-            let count = groups.iter().map(|group| {
-                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
-            });
-            Ok(count.collect())
-        }
-        "share" => {
-            let request = ShareGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
-            let groups = connection.call(&request).await?.groups;
-            let count = groups.iter().map(|group| {
-                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
-            });
-            Ok(count.collect())
-        }
-        "streams" => {
-            let request = StreamsGroupDescribeRequest { group_ids: names.to_vec(), ..Default::default() };
-            let groups = connection.call(&request).await?.groups;
-            let count = groups.iter().map(|group| {
-                counted(&group.group_id, group.error_code, group.error_message.as_ref(), group.members.len())
-            });
-            Ok(count.collect())
-        }
+        "classic" => count!(DescribeGroupsRequest, groups),
+        "consumer" => count!(ConsumerGroupDescribeRequest, group_ids),
+        "share" => count!(ShareGroupDescribeRequest, group_ids),
+        "streams" => count!(StreamsGroupDescribeRequest, group_ids),
         _ => Ok(Vec::new()),
     }
 }
