@@ -1,4 +1,5 @@
-//! On a full disk `produce` ends without waiting for more input, and says how far it got.
+//! On a full disk `produce` ends without waiting for more input, and says how far it got, unless another replica
+//! takes over.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -11,6 +12,7 @@ use klamm_storage::disk::DiskSpace;
 use klamm_test_support::faulty_disk::FaultyDisk;
 
 use crate::harness::TestBroker;
+use crate::quorum_nodes::nodes::Nodes;
 use crate::serving::{klamm, run};
 
 fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
@@ -61,4 +63,18 @@ async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
             false => assert_eq!(said.lines().count(), 1, "{said}"),
         }
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_write_that_fails_on_the_leader_is_repeated_on_the_next_one() {
+    let nodes = Nodes::start();
+    nodes.done(&["topics", "create", "t", "--replica-assignment", "1:2:3"], "");
+    nodes.all_in_sync("t", 3).await;
+    // The second record is so much younger than the first that it begins a segment.
+    std::os::unix::fs::symlink("/dev/full", nodes.dir(0).join("t-0/00000000000000000001.log")).unwrap();
+    nodes.done(&["produce", "t", "--timestamp-field", ".ts"], "{\"ts\":1}\n");
+    nodes.done(&["produce", "t"], "next\n");
+    assert!(nodes.log(0).contains("No space left"), "{}", nodes.log(0));
+    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "{\"ts\":1}\nnext\n");
 }

@@ -96,11 +96,19 @@ impl Sender {
         found
     }
 
+    fn is_replicated(&self, queue: usize) -> bool {
+        let route = &self.routes[queue];
+        let metadata = self.topics[route.topic].newest.borrow();
+        metadata.partition(route.partition).is_some_and(|partition| partition.replicas.len() > 1)
+    }
+
     pub(super) fn on_partition_response(&mut self, queue: usize, id: u64, answer: PartitionProduceResponse) {
         let code = ErrorCode::from_wire(answer.error_code);
         let message = answer.error_message.as_ref().map(ToString::to_string);
         if self.halt != Halt::Never
             && let Some(words) = message.as_ref().filter(|words| is_disk_full(code, words))
+            // A write that failed has taken the directory offline, so another replica will lead.
+            && (words.contains(DISK_FULL) || !self.is_replicated(queue))
         {
             return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(DISK_FULL));
         }
