@@ -140,8 +140,15 @@ impl<'a> LegacyMessage<'a> {
         Ok(())
     }
 
-    /// Checks the CRC, and appends a v2 batch with the same offsets, timestamps, keys and values to `out`.
-    pub fn convert(&self, codec: Codec, scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<(), BatchError> {
+    /// Checks the CRC, and appends a v2 batch with the same offsets, timestamps, keys and values to `out`. Inner
+    /// messages below `from` are left out.
+    pub fn convert(
+        &self,
+        from: Offset,
+        codec: Codec,
+        scratch: &mut Scratch,
+        out: &mut Vec<u8>,
+    ) -> Result<(), BatchError> {
         self.check_crc()?;
         let mut builder = BatchBuilder::new(Compression::new(codec));
         if self.timestamp_type() == Some(TimestampType::LogAppendTime) {
@@ -149,6 +156,9 @@ impl<'a> LegacyMessage<'a> {
         }
         let (mut first, mut last_delta, mut fault) = (None, -1, None);
         self.for_each(&DecompressionLimits::default(), scratch, |inner| {
+            if first.is_none() && inner.offset < from {
+                return;
+            }
             let delta = inner.offset.0.checked_sub(first.get_or_insert(inner.offset).0);
             match delta.and_then(|delta| i32::try_from(delta).ok()).filter(|delta| *delta > last_delta) {
                 Some(delta) => {

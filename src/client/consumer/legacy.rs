@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchFrame, Codec, LegacyMessage, MAGIC, Scratch};
+use klamm_types::Offset;
 
 /// Returns `bytes` unchanged if they contain only format 2. Otherwise returns all complete entries, with each legacy
 /// message converted to an uncompressed batch.
@@ -44,7 +45,7 @@ fn put_first(bytes: &[u8], scratch: &mut Scratch, out: &mut Vec<u8>) -> Result<u
         out.extend_from_slice(whole);
         return Ok(whole.len());
     }
-    LegacyMessage::first(whole)?.convert(Codec::None, scratch, out)?;
+    LegacyMessage::first(whole)?.convert(Offset::ZERO, Codec::None, scratch, out)?;
     Ok(whole.len())
 }
 
@@ -107,7 +108,7 @@ mod tests {
 
     #[test]
     fn what_follows_an_old_message_is_read_on_and_a_cut_one_is_left_for_the_next_answer() {
-        let mut new = BatchBuilder::new(Compression::NONE).at(klamm_types::Offset(2), LeaderEpoch(3));
+        let mut new = BatchBuilder::new(Compression::NONE).at(Offset(2), LeaderEpoch(3));
         new.append(9, None, Some(b"c"), []);
         let new = new.build().unwrap();
         let old = [message(0, 0, Codec::None, b"a"), message(1, 1, Codec::None, b"b")].concat();

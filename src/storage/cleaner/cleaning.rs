@@ -231,7 +231,7 @@ impl Cleaning {
             if scanned.last_offset >= from {
                 let bytes =
                     scanner.bytes(&scanned, &mut self.spill).map_err(StorageError::io("read", &path))?;
-                let indexed = self.conversion.batch(&scanned, bytes).and_then(|batch| {
+                let indexed = self.conversion.batch(segment.base, &scanned, bytes).and_then(|batch| {
                     self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map)
                 });
                 is_full = !indexed.map_err(|error| damaged(&path, &scanned, &error))?;
@@ -312,8 +312,9 @@ impl Cleaning {
         while position - at.position < self.buffer_bytes as u64 {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
             let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
-            let batch =
-                conversion.batch(&scanned, bytes).map_err(|error| damaged(&path, &scanned, &error))?;
+            let batch = conversion
+                .batch(segment.base, &scanned, bytes)
+                .map_err(|error| damaged(&path, &scanned, &error))?;
             if !self.fits(&batch) {
                 split = Some(batch.header.base_offset);
                 break;

@@ -2,6 +2,7 @@
 //! have no place for a tombstone's delete horizon.
 
 use klamm_record::{BatchError, BatchRef, LegacyMessage, Scratch};
+use klamm_types::Offset;
 
 use crate::scan::ScannedBatch;
 
@@ -12,9 +13,11 @@ pub(super) struct Conversion {
 }
 
 impl Conversion {
-    /// The batch in `bytes`, converted with its codec if it is an old message.
+    /// The batch in `bytes`, converted with its codec if it is an old message. A follower that began inside a
+    /// compressed message has its deleted part too, which must not end up below `segment_base`.
     pub(super) fn batch<'a>(
         &'a mut self,
+        segment_base: Offset,
         scanned: &ScannedBatch,
         bytes: &'a [u8],
     ) -> Result<BatchRef<'a>, BatchError> {
@@ -23,7 +26,7 @@ impl Conversion {
         }
         let message = LegacyMessage::first(bytes)?;
         self.converted.clear();
-        message.convert(message.codec()?, &mut self.scratch, &mut self.converted)?;
+        message.convert(segment_base, message.codec()?, &mut self.scratch, &mut self.converted)?;
         BatchRef::first(&self.converted)
     }
 }
