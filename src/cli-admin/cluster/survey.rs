@@ -29,6 +29,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(150);
 /// How many names a message lists.
 const NAMES_MAX: usize = 5;
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 const TOPIC_RESOURCE: i8 = 2;
 const TOPICS_PER_REQUEST: usize = 500;
 
@@ -173,16 +174,37 @@ impl Survey {
         Ok(())
     }
 
+    /// Each topic's highest `min.insync.replicas`. A topic without its own has that of whichever broker leads it.
+    pub(crate) async fn min_in_sync(
+        &self,
+        cluster: &Cluster,
+    ) -> Result<BTreeMap<String, usize>, ClientError> {
+        let mut highest = BTreeMap::new();
+        for &broker in &self.answering {
+            let seen =
+                topic_configs(cluster, Some(BrokerId(broker)), &self.metadata, Some(MIN_IN_SYNC)).await?;
+            for (topic, configs) in seen {
+                let required = configs.get(MIN_IN_SYNC).and_then(|value| value.parse().ok()).unwrap_or(1);
+                let known = highest.entry(topic).or_insert(required);
+                *known = required.max(*known);
+            }
+        }
+        Ok(highest)
+    }
+
     /// What would be unavailable while `node` is stopped, or, for `None`, while some one node is.
-    pub(crate) fn interruptions(&self, node: Option<i32>, configs: &TopicConfigs) -> Vec<Obstacle> {
+    pub(crate) fn interruptions(
+        &self,
+        node: Option<i32>,
+        min_in_sync: &BTreeMap<String, usize>,
+    ) -> Vec<Obstacle> {
         let is_stopped = |id: i32| node.is_none_or(|node| node == id);
         let (mut offline, mut read_only) = (Vec::new(), Vec::new());
         for (topic, partition) in partitions(&self.metadata) {
             if !partition.in_sync.iter().any(|id| is_stopped(id.0)) {
                 continue;
             }
-            let required = configs.get(topic).and_then(|configs| configs.get("min.insync.replicas"));
-            let required = required.and_then(|config| config.parse().ok()).unwrap_or(1);
+            let required = min_in_sync.get(topic).copied().unwrap_or(1);
             match partition.in_sync.len() - 1 {
                 0 => offline.push(format!("{topic}-{}", partition.partition)),
                 left if left < required => read_only.push(format!("{topic}-{}", partition.partition)),
@@ -315,22 +337,22 @@ async fn lagging_voters(cluster: &Cluster) -> Result<(Quorum, BTreeSet<i32>), Cl
 /// By topic and key.
 pub(crate) type TopicConfigs = BTreeMap<String, BTreeMap<String, String>>;
 
-/// The keys that are set on each topic, and its `cleanup.policy` and `min.insync.replicas`,
-/// as `broker` or any broker sees them.
+/// The keys that are set on each topic, or else `only` that one even if it is a default, as `broker` or any broker sees
+/// them.
 pub(crate) async fn topic_configs(
     cluster: &Cluster,
     broker: Option<BrokerId>,
     metadata: &ClusterMetadata,
+    only: Option<&str>,
 ) -> Result<TopicConfigs, ClientError> {
     const SET_ON_TOPIC: i8 = 1;
-    const ALWAYS: [&str; 2] = ["cleanup.policy", "min.insync.replicas"];
     let names: Vec<&String> = metadata.topics.keys().collect();
     let mut found = TopicConfigs::new();
     for names in names.chunks(TOPICS_PER_REQUEST) {
         let resources = names.iter().map(|name| DescribeConfigsResource {
             resource_type: TOPIC_RESOURCE,
             resource_name: name.as_str().into(),
-            configuration_keys: None,
+            configuration_keys: only.map(|key| vec![key.into()]),
             ..Default::default()
         });
         for result in queries::configs(cluster, broker, resources.collect(), false).await? {
@@ -341,8 +363,7 @@ pub(crate) async fn topic_configs(
             BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
             let values = result.configs.iter().filter_map(|config| {
                 let is_set = config.config_source == SET_ON_TOPIC;
-                let value =
-                    config.value.as_ref().filter(|_| is_set || ALWAYS.contains(&config.name.as_str()))?;
+                let value = config.value.as_ref().filter(|_| is_set || only.is_some())?;
                 Some((config.name.to_string(), value.to_string()))
             });
             found.insert(result.resource_name.to_string(), values.collect());

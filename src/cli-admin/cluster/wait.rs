@@ -1,5 +1,6 @@
 //! `cluster wait`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
@@ -10,7 +11,7 @@ use klamm_observe::printable;
 use klamm_types::print_duration;
 use serde_json::json;
 
-use super::survey::{Obstacle, Survey, TopicConfigs, may_pass, topic_configs};
+use super::survey::{Obstacle, Survey, may_pass};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
@@ -72,13 +73,13 @@ impl Poller {
             return Ok(State { obstacles: survey.obstacles, ..State::default() });
         }
         survey.check_complete(cluster).await?;
-        let interruptions = match topic_configs(cluster, None, &survey.metadata).await {
-            Ok(configs) => survey.interruptions(None, &configs),
+        let interruptions = match survey.min_in_sync(cluster).await {
+            Ok(required) => survey.interruptions(None, &required),
             Err(error) if may_pass(&error) => return Err(error),
             Err(error) => {
                 let found = format!("min.insync.replicas was not checked: {error}");
                 let remedy = "allow this user to describe the topics' configurations";
-                let mut known = survey.interruptions(None, &TopicConfigs::new());
+                let mut known = survey.interruptions(None, &BTreeMap::new());
                 known.push(Obstacle::new("partitions", found, remedy));
                 known
             }

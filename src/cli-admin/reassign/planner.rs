@@ -70,7 +70,10 @@ impl Change {
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub(super) enum PlanError {
-    #[error("{partition} needs {wanted} replicas, but only {there} brokers are eligible")]
+    #[error(
+        "{partition} needs {wanted} replicas, but can be placed on only {}",
+        klamm_types::plural(there, "broker")
+    )]
     TooFewBrokers { partition: TopicPartition, wanted: usize, there: usize },
     /// Only some brokers have a rack, so rack-aware placement is impossible.
     #[error(

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use klamm_cli_admin::check::{Finding, NodeReview};
+use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
 use klamm_config::properties::Pairs;
 use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, is_ignored_plugin};
 use klamm_node::embedded::unwritable_partition;
@@ -17,6 +18,7 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
     let mut layers = Layers { file: read_properties(path)?, flags: flags.to_vec(), ..Layers::default() };
     let mut review = NodeReview {
         settings: layers.file.iter().chain(flags).cloned().collect(),
+        is_misread_by_java: std::fs::read(path).is_ok_and(|bytes| is_misread_by_java(&bytes)),
         features: supported_features().collect(),
         ..NodeReview::default()
     };
@@ -69,6 +71,14 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         config: Some(config),
         ..review
     })
+}
+
+/// Java takes UTF-8's mark for a part of the first line, which does no harm if that has no key.
+fn is_misread_by_java(bytes: &[u8]) -> bool {
+    match bytes.strip_prefix("\u{feff}".as_bytes()) {
+        Some(rest) => !matches!(rest.first(), Some(b'#' | b'!' | b'\r' | b'\n')),
+        None => ByteOrderMark::of(bytes).is_some() || unmarked_utf16(bytes).is_some(),
+    }
 }
 
 fn add_kerberos(config: &BrokerConfig, findings: &mut Vec<Finding>) {

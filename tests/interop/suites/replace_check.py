@@ -76,6 +76,8 @@ def obstacles(pair: Pair) -> None:
 
     expect("with one replica and one voter", check(), (4, ["partitions", "quorum"]))
     expect("with downtime", check("--allow-downtime"), (0, []))
+    for added in ("log.retention.ms=5000", "super.users=User:admin"):
+        expect(f"with {added}", check("--allow-downtime", "--set", added), (4, ["running"]))
     key = "listener.name.plaintext.sasl.enabled.mechanisms"
     klamm_out("configs", "set", "broker:1", f"{key}=PLAIN", "-b", pair.kafka.bootstrap)
     pair.wait()

@@ -56,7 +56,9 @@ fn every_obstacle_in_a_file_is_listed_with_a_remedy() {
         "log.message.timestamp.difference.max.ms",
         "ZooKeeper mode",
     ];
-    assert_lines(&obstacles(&findings), &expected);
+    let mut of_file = obstacles(&findings);
+    of_file.retain(|line| !line.starts_with("running:"));
+    assert_lines(&of_file, &expected);
     let all = Value::from(findings).to_string();
     assert!(all.contains("num.io.threads") && !all.contains("hunter2"), "{all}");
 }

@@ -70,7 +70,13 @@ fn a_file_that_differs_from_the_running_node_is_found_out() {
     let [voter, own] = [("2@", 1), ("CONTROLLER://", 0)].map(|(prefix, place)| {
         [nodes.controllers[place], free_port()].map(|port| format!("{prefix}127.0.0.1:{port}"))
     });
-    let cases: [((&str, &str), &[&str]); 8] = [
+    let added =
+        Value::from(check(&nodes, ("num.partitions=4\n", "num.partitions=4\nnum.io.threads=3\n"), "klamm"));
+    assert!(added.to_string().contains("the file sets num.io.threads"), "{added:#}");
+    let cases: [((&str, &str), &[&str]); 11] = [
+        (("num.partitions=4", "log.retention.ms=5000\nlog.retention.hours=168"), &["sets log.retention.ms"]),
+        (("num.partitions=4", "allow.everyone.if.no.acl.found=true"), &["sets allow.everyone"]),
+        (("metadata.log.dir=", "#"), &["runs with metadata.log.dir"]),
         ((&second, ""), &["log.dirs lacks"]),
         ((AUTHORIZER, ""), &["runs with authorizer.class.name"]),
         ((SUPER_USERS, ""), &["runs with super.users"]),
@@ -94,6 +100,8 @@ fn what_kafka_would_refuse_or_lose_is_an_obstacle_but_what_only_klamm_refuses_is
     assert!(found(with("log.retention.ms=banana\n")).contains("banana"));
     assert!(found(("/b\n", "/b,/missing/c\n")).contains("/missing/c has no meta.properties"));
     assert!(found(("log.dirs=", "#")).contains("log.dirs"));
+    assert!(found(("process.roles", "\u{feff}process.roles")).contains("byte-order mark"));
+    assert_eq!(found(("process.roles", "\u{feff}# A comment\nprocess.roles")), "");
     fs::create_dir(nodes.dir(0).join("metadata/orders-0")).unwrap();
     assert!(found(("", "")).contains("without their records: orders-0"));
 }

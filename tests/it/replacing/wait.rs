@@ -1,5 +1,6 @@
 //! `klamm cluster wait`.
 
+use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -7,6 +8,8 @@ use super::{ask, wait_until_safe};
 use crate::ports::closed_port;
 use crate::quorum_nodes::nodes::Nodes;
 use crate::serving::{Serving, klamm, run};
+
+const SAFE_DOWNGRADE: i8 = 2;
 
 /// What one look at the cluster waits for.
 fn waiting_for(nodes: &Nodes) -> Vec<String> {
@@ -30,6 +33,27 @@ async fn a_broker_that_is_only_listed_as_in_sync_is_waited_for() {
     assert!(listed.topics[0].partitions.iter().all(|partition| partition.isr_nodes.len() == 4));
     nodes.signal(silent, Signal::SIGCONT);
     wait_until_safe(&nodes);
+}
+
+#[tokio::test]
+async fn the_highest_min_insync_replicas_of_any_broker_counts() {
+    let mut nodes = Nodes::start();
+    nodes.done(&["topics", "create", "orders", "--replica-assignment", "1:2"], "");
+    // With this feature, all brokers have the cluster's value.
+    let (feature, upgrade_type) = ("eligible.leader.replicas.version".into(), SAFE_DOWNGRADE);
+    let feature_updates =
+        vec![FeatureUpdateKey { feature, upgrade_type, max_version_level: 0, ..Default::default() }];
+    let request = UpdateFeaturesRequest { feature_updates, ..Default::default() };
+    assert_eq!(nodes.client(0).await.call(&request).await.unwrap().error_code, 0);
+    nodes.done(&["configs", "unset", "broker", "min.insync.replicas"], "");
+    assert!(nodes.stop(0).success());
+    nodes.set(0, "min.insync.replicas", "2");
+    nodes.start_all();
+    wait_until_safe(&nodes);
+    for node in &nodes.nodes {
+        let said = run(klamm().args(["cluster", "wait", "-b", &format!("127.0.0.1:{}", node.client)]));
+        assert!(said.failed(4).contains("below min.insync.replicas"));
+    }
 }
 
 #[tokio::test]

@@ -30,6 +30,14 @@ pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
         // These are why the directories went unexamined.
         findings.extend(review.klamm_findings.iter().cloned());
     }
+    if review.is_misread_by_java {
+        let found = "the file has a byte-order mark or is in UTF-16, so Apache Kafka would misread its keys";
+        findings.push(Finding::failed(
+            "settings",
+            found,
+            Some("save it as UTF-8 without the mark".to_owned()),
+        ));
+    }
     if review.setting("log.dirs").or(review.setting("log.dir")).is_none() && review.cluster_id.is_none() {
         let found = "the file has no log.dirs, so Apache Kafka would not find the node's directories";
         findings.push(Finding::failed("settings", found, Some("add it to the file".to_owned())));

@@ -30,6 +30,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct NodeReview {
     /// The settings as written.
     pub settings: BTreeMap<String, String>,
+    /// Whether Java would read other keys from the file, because of its byte-order mark or UTF-16.
+    pub is_misread_by_java: bool,
     /// Without the refused settings; `None` if it is invalid even so.
     pub config: Option<BrokerConfig>,
     pub node_id: Option<i32>,
@@ -154,10 +156,10 @@ impl Replacement<'_> {
         findings.extend(identity.findings);
         findings.extend(survey.obstacles.iter().map(failed));
         let mut directories = survey.check_complete(cluster).await?;
-        let topics = topic_configs(cluster, broker, &survey.metadata).await?;
+        let topics = topic_configs(cluster, broker, &survey.metadata, None).await?;
         if node.is_some() {
             self.add_interruptions(
-                &survey.interruptions(node, &topics),
+                &survey.interruptions(node, &survey.min_in_sync(cluster).await?),
                 survey.obstacles.is_empty(),
                 findings,
             );

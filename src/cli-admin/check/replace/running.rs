@@ -42,6 +42,16 @@ const SECURITY: &[&str] = &[
 ];
 /// The exceptions: the node's own key, which is loaded and tried, and Kerberos, which is unused without its mechanism.
 const NOT_SECURITY: &[&str] = &["sasl.kerberos.", "ssl.key"];
+/// With another value, the node would delete records or offsets, or vote without its metadata log.
+const DATA: &[&str] = &[
+    "log.cleanup.policy",
+    "log.retention.bytes",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.retention.ms",
+    "metadata.log.dir",
+    "offsets.retention.minutes",
+];
 
 pub(super) type Settings = BTreeMap<String, DescribeConfigsResourceResult>;
 
@@ -84,27 +94,53 @@ pub(super) fn log_dirs(config: &BrokerConfig, running: &[LogDir]) -> Vec<Finding
     running.iter().filter(|dir| !is_listed(Path::new(&dir.path))).map(finding).collect()
 }
 
-/// The node's static settings that the file lacks or changes.
+/// The static settings that the file lacks, changes or adds.
 pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: &Settings) -> Vec<Finding> {
-    let is_static =
-        |it: &&DescribeConfigsResourceResult| it.config_source == ConfigSource::StaticBrokerConfig.id();
     let mut findings = Vec::new();
-    for setting in settings.values().filter(is_static) {
+    for setting in settings.values().filter(|it| !COMPARED_ELSEWHERE.contains(&it.name.as_str())) {
         let (name, running) = (setting.name.as_str(), setting.value.as_deref());
-        if COMPARED_ELSEWHERE.contains(&name) || is_kept(review, config, name, running) {
-            continue;
-        }
-        let has = running.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
-        let found = match review.settings.get(name) {
-            Some(own) => format!("the node runs with {has}, and the file has {}", own.trim()),
-            None => format!("the node runs with {has}, and the file lacks it"),
+        let found = match setting.config_source {
+            source if source == ConfigSource::StaticBrokerConfig.id() => {
+                change(review, config, name, running)
+            }
+            source if source == ConfigSource::DefaultConfig.id() => addition(review, config, name, running),
+            _ => None,
         };
-        findings.push(match affects_security(config, name, running.unwrap_or_default()) {
+        let Some(found) = found else { continue };
+        let is_obstacle = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
+        findings.push(match is_obstacle {
             true => Finding::failed(STEP, found, Some(REMEDY.to_owned())),
             false => Finding::warning(STEP, found, Some(REMEDY.to_owned())),
         });
     }
+    // A broker lists the keys of authorizers and of single listeners only if it has them.
+    if settings.values().any(|it| it.config_source == ConfigSource::StaticBrokerConfig.id()) {
+        let is_added = |name: &&String| !settings.contains_key(*name) && affects_security(config, name, "");
+        let added =
+            review.settings.keys().filter(is_added).filter_map(|name| addition(review, config, name, None));
+        findings.extend(added.map(|found| Finding::failed(STEP, found, Some(REMEDY.to_owned()))));
+    }
     findings
+}
+
+fn change(review: &NodeReview, config: &BrokerConfig, name: &str, running: Option<&str>) -> Option<String> {
+    // Kafka calls a key static that is not set itself, if a synonym such as log.retention.hours is.
+    if running.is_none() && DATA.contains(&name) {
+        return addition(review, config, name, running);
+    }
+    let has = running.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
+    (!is_kept(review, config, name, running)).then(|| match review.settings.get(name) {
+        Some(own) => format!("the node runs with {has}, and the file has {}", own.trim()),
+        None => format!("the node runs with {has}, and the file lacks it"),
+    })
+}
+
+/// The value is not shown, because it may be a password.
+fn addition(review: &NodeReview, config: &BrokerConfig, name: &str, default: Option<&str>) -> Option<String> {
+    let (key, written) = (broker_key(name)?, review.settings.get(name)?);
+    let effective = config.text(name).unwrap_or_else(|| written.clone());
+    let is_default = [written, &effective].iter().any(|it| is_same(key, default.unwrap_or_default(), it));
+    (!is_default).then(|| format!("the file sets {name}, and the node runs without that"))
 }
 
 fn is_kept(review: &NodeReview, config: &BrokerConfig, name: &str, running: Option<&str>) -> bool {
