@@ -78,6 +78,7 @@ fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
     let (copy, served) = (backup(&source), Serving::on(backup(&source), &[]));
     source.ask(&["restore", copy.path().to_str().unwrap(), "t", "--as", "again", "--execute"]).well();
     against(&source, copy.path(), &["again=t"]).well();
+    assert!(difference(&against(&source, copy.path(), &[])).contains("topic again: it is only in"));
     source.ask(&["offsets", "trim", "again:0=2", "--execute"]).well();
     served.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
     for (other, topic) in [(copy.path(), "again=t"), (Path::new(served.address()), "t")] {
