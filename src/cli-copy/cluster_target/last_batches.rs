@@ -13,8 +13,8 @@ use crate::copier::{Fault, LastBatch};
 /// Bounds the memory for many partitions.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
 
-/// Each assignment has the last offset of its partition. Partitions are left out if that is not in a batch of the source.
-pub(super) async fn fetch(
+/// Each assignment has one offset, the last of a copy. Partitions are left out if that is not in a batch of the source.
+pub async fn fetch(
     cluster: &Cluster,
     assignments: Vec<Assignment>,
 ) -> BTreeMap<TopicPartition, Result<LastBatch, Fault>> {
@@ -32,7 +32,9 @@ pub(super) async fn fetch(
         match event {
             ConsumerEvent::Data(fetched) => {
                 let mut headers = batches(&fetched.batches).map_while(Result::ok).map(|batch| batch.header);
-                let last = headers.find(|header| header.next_offset().0 == fetched.end);
+                let last = headers.find(|header| {
+                    header.base_offset.0 < fetched.end && fetched.end <= header.next_offset().0
+                });
                 // An empty batch without a producer stands for offsets that the source no longer had.
                 let last = last.filter(|header| header.record_count > 0 || header.has_producer());
                 if let (Some(last), Ok(topic)) = (last, TopicName::new(&fetched.topic)) {

@@ -4,7 +4,7 @@
 
 pub mod access;
 pub mod groups;
-mod last_batches;
+pub mod last_batches;
 pub mod replication;
 pub mod settings;
 mod surplus;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use anyhow::bail;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
@@ -11,8 +12,8 @@ use serde::Serialize;
 
 use super::readiness::offset_in;
 use super::status::{cell, partitions_of};
-use super::survey;
 use super::target::describe;
+use super::{is_mirror_of, survey};
 use crate::cluster_target::is_copy_of;
 use crate::copier::{Description, Group, GroupOffset, Selection};
 
@@ -117,6 +118,12 @@ impl FailBack {
             let to = Side { cluster_id: &target_id, topic: Some(present) };
             let is_related = topic.id == Some(present.id) || is_copy_of(present, &origin);
             let Some(ends) = shared_ends(from, to).filter(|_| is_related) else { continue };
+            if from.topic.is_some_and(|it| is_mirror_of(it, &target_id)) {
+                bail!(
+                    "nothing was changed: topic {name} of '--from' is itself a mirror of '-b', so neither would accept \
+                     writes; swap the two, or promote it first"
+                );
+            }
             self.ends.extend(partitions_of(&topic.name, ends.len()).zip(ends));
             let epoch = |promotion: Option<&Promotion>| promotion.map(|promotion| promotion.leader_epoch);
             self.topics.push(Demotion {

@@ -122,7 +122,7 @@ impl Clusters {
 }
 
 /// The topics of the target that are or were copies, sorted. With `source`, only those of that cluster. Fails if a topic
-/// that `selection` names is not among them.
+/// or a pattern of `selection` is not among them.
 async fn copies(
     target: &Cluster,
     source: Option<&Cluster>,
@@ -132,6 +132,11 @@ async fn copies(
     let all = Mirrors::new(target.clone()).describe(None).await?.into_iter();
     let mut found: Vec<_> =
         all.filter_map(|topic| Some((TopicName::new(&topic.name).ok()?, topic))).collect();
+    if let Some(pattern) =
+        selection.unmatched(&found.iter().map(|(name, _)| name).collect::<Vec<_>>()).first()
+    {
+        bail!("the target has no mirror that matches {pattern}; 'klamm mirror status' lists its mirrors");
+    }
     found.retain(|(name, _)| {
         (selection.topics.is_empty() || selection.names(name)) && !selection.excludes(name)
     });
@@ -149,6 +154,11 @@ async fn copies(
     }
     found.retain(|(_, topic)| source_id.as_ref().is_none_or(|id| *id == topic.source.cluster_id));
     Ok(found)
+}
+
+/// Whether the topic is read-only as a copy from that cluster.
+fn is_mirror_of(topic: &MirrorTopic, cluster_id: &str) -> bool {
+    topic.state.is_read_only() && topic.source.cluster_id == cluster_id
 }
 
 /// The selected topics that the source has now.

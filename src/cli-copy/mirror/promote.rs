@@ -1,6 +1,6 @@
 //! `klamm mirror promote`: makes mirrors ordinary topics, after copying the rest or by force.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use serde::Serialize;
 use super::readiness::stranded_groups;
 use super::status::{cell, partitions_of, report_errors, statuses};
 use super::target::MirrorTarget;
-use super::{Clusters, copies, unmirrored};
+use super::{Clusters, copies, is_mirror_of, unmirrored};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::Scope;
@@ -223,7 +223,10 @@ async fn plan(
     if report_left_behind(args, (target, source), topics, output).await? {
         bail!(INCOMPLETE);
     }
-    output.info("nothing was changed: add --execute to promote these topics");
+    output.info(match topics.iter().any(|(_, topic)| topic.state.is_read_only()) {
+        true => "nothing was changed: add --execute to promote these topics",
+        false => "these topics are promoted already; --execute checks that the source has no further records",
+    });
     Ok(Exit::failed_if(has_errors && !args.force))
 }
 
@@ -345,8 +348,8 @@ impl<'a> Promotion<'a> {
         print(&rows.collect::<Vec<_>>(), self.args, output)?;
         for (name, lag) in lags.iter().filter(|(_, lag)| **lag > 0 && !self.args.force) {
             output.error(format_args!(
-                "topic {name}: {} arrived in the source during the promotion, and the target does not have them; 'klamm \
-                 mirror run --fail-back --once' with the same clusters resumes the mirror",
+                "topic {name}: the source has {} that the target did not get before the promotion; 'klamm mirror run \
+                 --fail-back --once' with the same clusters resumes the mirror",
                 plural(lag, "record")
             ));
             exit = Exit::Failed;
@@ -431,20 +434,36 @@ impl<'a> Promotion<'a> {
         }))
     }
 
+    /// Those of `promoted` that the source has not begun to mirror from the target.
+    async fn not_failed_back(&self, source: &Cluster, promoted: &[&MirrorTopic]) -> Selection {
+        let target_id = self.target.latest().cluster_id.clone().unwrap_or_default();
+        // Apache Kafka has no mirrors, and the client may lack the right to describe them.
+        let in_source = Mirrors::new(source.clone()).describe(None).await.unwrap_or_default();
+        let failed_back: BTreeSet<&String> =
+            in_source.iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| &it.name).collect();
+        let names = promoted.iter().filter(|it| !failed_back.contains(&it.name));
+        Selection::exactly(names.filter_map(|it| TopicName::new(&it.name).ok()).collect::<Vec<_>>().iter())
+    }
+
     /// Returns the offsets that each topic has left behind in the source. Also advances the groups once more, since a
     /// running mirror may have stored older offsets just before the promotion.
     async fn look_back(&self, promoted: Vec<&MirrorTopic>, output: &mut Output) -> BTreeMap<String, i64> {
-        let Some(source) = &self.source else { return BTreeMap::new() };
-        let mut description = match source.describe().await {
-            Ok(description) => description,
-            Err(error) => {
-                output.warn(format_args!(
-                    "cannot tell whether the source has more records: {}",
-                    in_one_line(&error)
-                ));
-                return BTreeMap::new();
-            }
-        };
+        let Some(source) = &self.source_cluster else { return BTreeMap::new() };
+        let topics = self.not_failed_back(source, &promoted).await;
+        if topics.topics.is_empty() {
+            return BTreeMap::new();
+        }
+        let mut description =
+            match ClusterSource::new(source.clone(), topics).without_access().describe().await {
+                Ok(description) => description,
+                Err(error) => {
+                    output.warn(format_args!(
+                        "cannot tell whether the source has more records: {}",
+                        in_one_line(&error)
+                    ));
+                    return BTreeMap::new();
+                }
+            };
         let is_same = |it: &&&MirrorTopic| {
             let id = description.topic(&it.name).map(|topic| topic.id.unwrap_or_default());
             id.is_some_and(|id| it.source.topic_id.is_zero() || id == it.source.topic_id)
@@ -471,8 +490,8 @@ impl<'a> Promotion<'a> {
                     .map(|lag| (topic.name.to_string(), lag)),
             );
         }
-        // A forced promotion may include partitions that have diverged.
-        if !self.args.force {
+        // A forced promotion may include partitions that have diverged, and an earlier one's groups are in use.
+        if !self.args.force && self.source.is_some() {
             for group in &mut description.groups {
                 group.offsets.retain(|it| end(&it.topic_partition()).is_some_and(|end| it.offset <= end));
             }

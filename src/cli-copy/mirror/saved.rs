@@ -1,5 +1,6 @@
 //! Saves the batches that are about to be cut from a mirror, as a log directory that `klamm consume -d` reads.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -9,7 +10,8 @@ use anyhow::{Context as _, bail};
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, OffsetReset,
 };
-use klamm_record::{BatchRef, batches};
+use klamm_record::{BatchHeader, BatchRef, batches};
+use klamm_storage::backup::gap_batches;
 use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably, replace_file};
 
 use crate::copier::Group;
@@ -102,7 +104,8 @@ impl SaveDirectory {
         Ok(file)
     }
 
-    /// Returns whether any batch was wanted.
+    /// Returns whether there was any batch. An empty one stands for each that is not wanted, because a hole looks like
+    /// damage.
     async fn write(
         &self,
         cluster: &Cluster,
@@ -122,8 +125,17 @@ impl SaveDirectory {
         while let Some(event) = consumer.next().await {
             match event {
                 ConsumerEvent::Data(fetched) => {
-                    let wanted = batches(&fetched.batches).map_while(Result::ok).filter(&mut is_wanted);
-                    written(self.append(&folder, &mut segment, wanted))?;
+                    for batch in batches(&fetched.batches).map_while(Result::ok) {
+                        let header = &batch.header;
+                        let bytes = match is_wanted(&batch) {
+                            true => Cow::Borrowed(batch.bytes),
+                            false => {
+                                gap_batches(header.base_offset, header.next_offset(), header.leader_epoch)
+                                    .into()
+                            }
+                        };
+                        written(self.append(&folder, &mut segment, header, &bytes))?;
+                    }
                 }
                 ConsumerEvent::Failed(_, error) => bail!("cannot read the target: {error}"),
                 _ => {}
@@ -147,34 +159,32 @@ impl SaveDirectory {
         Ok(directory)
     }
 
-    fn append<'a>(
+    fn append(
         &self,
         folder: &Path,
         open: &mut Option<Segment>,
-        batches: impl Iterator<Item = BatchRef<'a>>,
+        header: &BatchHeader,
+        bytes: &[u8],
     ) -> io::Result<()> {
-        for batch in batches {
-            // An index entry has 31 bits for the offset and for the position.
-            let is_full = |segment: &mut Segment| {
-                segment.bytes >= SEGMENT_BYTES_MAX
-                    || batch.header.last_offset().0 - segment.base_offset > i64::from(i32::MAX)
-            };
-            if let Some(full) = open.take_if(is_full) {
-                full.file.sync()?;
-            }
-            let segment = match open {
-                Some(segment) => segment,
-                None => {
-                    create_dir_durably(self.disk.as_ref(), folder)?;
-                    let base_offset = batch.header.base_offset.0;
-                    let file =
-                        self.disk.open(&folder.join(format!("{base_offset:020}.log")), Access::Create)?;
-                    open.insert(Segment { file, base_offset, bytes: 0 })
-                }
-            };
-            segment.file.write_at(&mut [IoSlice::new(batch.bytes)], segment.bytes)?;
-            segment.bytes += batch.bytes.len() as u64;
+        // An index entry has 31 bits for the offset and for the position.
+        let is_full = |segment: &mut Segment| {
+            segment.bytes >= SEGMENT_BYTES_MAX
+                || header.last_offset().0 - segment.base_offset > i64::from(i32::MAX)
+        };
+        if let Some(full) = open.take_if(is_full) {
+            full.file.sync()?;
         }
+        let segment = match open {
+            Some(segment) => segment,
+            None => {
+                create_dir_durably(self.disk.as_ref(), folder)?;
+                let base_offset = header.base_offset.0;
+                let file = self.disk.open(&folder.join(format!("{base_offset:020}.log")), Access::Create)?;
+                open.insert(Segment { file, base_offset, bytes: 0 })
+            }
+        };
+        segment.file.write_at(&mut [IoSlice::new(bytes)], segment.bytes)?;
+        segment.bytes += bytes.len() as u64;
         Ok(())
     }
 }

@@ -7,12 +7,16 @@ use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::queries;
 use klamm_client::mirror::{MirrorState, MirrorTopic};
-use klamm_client::{Cluster, Position, Topics, Unread};
-use klamm_types::{TopicName, TopicPartition, duration_of_ms, plural, print_duration};
+use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
+use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
 use super::{Clusters, copies, unmirrored};
-use crate::copier::{Bounds, Selection, lag_text, parse_pattern};
+use crate::cluster_target::last_batches;
+use crate::copier::{Bounds, LastBatch, Selection, lag_text, parse_pattern};
+
+const DIVERGED: &str =
+    "as after an unclean leader election; 'klamm mirror run --cut' saves and cuts what the source has lost";
 
 /// Show the target's mirrors and, with --from, their lag in records and in time.
 ///
@@ -170,8 +174,39 @@ pub(super) async fn statuses(
             Some(found) => partitions.extend(partitions_of(name, found.partitions.len())),
         }
     }
-    add_lags(source, bounds(source, &partitions).await, &mut statuses).await;
+    let available = bounds(source, &partitions).await;
+    for partition in diverged([(target, &copied), (source, &available)]).await {
+        let Ok(at) = statuses.binary_search_by(|it| it.topic.as_str().cmp(partition.topic.as_str())) else {
+            continue;
+        };
+        statuses[at].error =
+            Some(format!("the last batch of {partition} is another in the source, {DIVERGED}"));
+    }
+    add_lags(source, available, &mut statuses).await;
     Ok(statuses)
+}
+
+/// The partitions that seem to be behind, but whose last batch the source has replaced. Compaction keeps a batch's offsets
+/// and its epoch.
+async fn diverged(
+    [(target, copied), (source, available)]: [(&Cluster, &AllBounds); 2],
+) -> Vec<TopicPartition> {
+    let last_offset = |(partition, in_source): (&TopicPartition, &Result<Bounds, String>)| {
+        let (copy, in_source) = (copied.get(partition)?.as_ref().ok()?, in_source.as_ref().ok()?);
+        (copy.start.max(in_source.start) < copy.end && copy.end < in_source.end).then(|| Assignment {
+            partition: partition.clone(),
+            topic_id: Uuid::ZERO,
+            start: copy.end - 1,
+            start_epoch: None,
+            end: Some(copy.end),
+        })
+    };
+    let assignments = || available.iter().filter_map(last_offset).collect();
+    let (ours, theirs) =
+        tokio::join!(last_batches::fetch(target, assignments()), last_batches::fetch(source, assignments()));
+    let place = |batch: &LastBatch| (batch.base_offset, batch.next_offset, batch.leader_epoch);
+    let differs = |(partition, our): &(TopicPartition, Result<LastBatch, _>)| matches!((our, theirs.get(partition)), (Ok(our), Some(Ok(their))) if place(our) != place(their));
+    ours.into_iter().filter(differs).map(|(partition, _)| partition).collect()
 }
 
 pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<Item = TopicPartition> {
@@ -243,10 +278,8 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
             Unread::Unknown(_) => None,
         };
         if let Some(copied) = position.committed.filter(|&copied| copied > end) {
-            status.error = Some(format!(
-                "{name} ends at offset {copied}, but at {end} in the source, as after an unclean leader election; 'klamm \
-                 mirror run --cut' saves and cuts what the source has lost"
-            ));
+            status.error =
+                Some(format!("{name} ends at offset {copied}, but at {end} in the source, {DIVERGED}"));
         }
     }
     for status in statuses.iter_mut().filter(|status| status.error.is_none()) {

@@ -133,6 +133,7 @@ fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_a
     .well();
     assert_eq!(records(&main, "t"), "0=a 2=copied");
     assert_eq!(saved(folder.path(), "t"), "1=open");
+    run(klamm().arg("verify").arg(saved_directory(folder.path()).join("t-0"))).well();
 }
 
 #[test]

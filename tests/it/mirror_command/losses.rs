@@ -31,6 +31,9 @@ fn a_partition_that_has_diverged_stops_until_it_is_saved_and_cut() {
         produce(&source, "t -p 0", written);
         produce(&source, "t -p 1", "other");
 
+        if written != "x y" {
+            assert!(mirror(&source, &target, "status").failed(1).contains("--cut"), "{written}");
+        }
         let complaint = mirror(&source, &target, "run --once").failed(1);
         for words in ["t-0: stopped", "unclean leader election", "offsets 1 to 2", "--cut"] {
             assert!(complaint.contains(words), "{words}: {complaint}");

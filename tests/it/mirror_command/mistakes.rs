@@ -46,6 +46,55 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
 }
 
 #[test]
+fn a_pattern_that_matches_no_mirror_promotes_nothing() {
+    let (source, target) = (broker(), broker());
+    produce(&source, "t", "a");
+    mirror(&source, &target, "run --once").well();
+    for line in ["status t typo*", "promote t typo* --execute"] {
+        assert!(mirror(&source, &target, line).failed(1).contains("matches typo*"), "{line}");
+    }
+    try_produce(&target, "t", "no").unwrap_err();
+}
+
+#[test]
+fn a_repeated_promotion_reports_what_the_source_has_got_since_unless_it_has_failed_back() {
+    let (main, standby, folder) = (broker(), broker(), tempfile::tempdir().unwrap());
+    produce(&main, "t", "a");
+    mirror(&main, &standby, "run --once").well();
+    ask(&standby, "mirror promote --force --execute").well();
+    produce(&main, "t", "b c");
+    assert!(mirror(&main, &standby, "promote --execute").failed(1).contains("the source has 2 records"));
+    produce(&standby, "t", "d");
+    let fail_back = format!("run --once --fail-back --execute --save-to {}", folder.path().display());
+    mirror(&standby, &main, &fail_back).well();
+    mirror(&main, &standby, "promote --execute").well();
+}
+
+#[test]
+fn two_topics_never_become_mirrors_of_each_other() {
+    let (main, standby) = (broker(), broker());
+    produce(&main, "t", "a");
+    mirror(&main, &standby, "run --once").well();
+    ask(&standby, "mirror promote --force --execute").well();
+    mirror(&main, &standby, "run --once --fail-back --execute").well();
+    for line in ["run --once --fail-back", "run --once --fail-back --execute"] {
+        assert!(mirror(&standby, &main, line).failed(1).contains("is itself a mirror"), "{line}");
+    }
+    produce(&main, "t", "b");
+
+    // Both clusters have had copies, but only the standby may have topics of its own.
+    mirror(&main, &standby, "promote --execute").well();
+    mirror(&standby, &main, "run --once --fail-back").well();
+    mirror(&standby, &main, "promote --execute").well();
+    mirror(&main, &standby, "run --once --fail-back").well();
+    let verify = || ask(&standby, &format!("verify --against {}", main.address()));
+    produce(&standby, "own", "a");
+    verify().well();
+    produce(&main, "unmirrored", "a");
+    assert_eq!(verify().code, Some(3));
+}
+
+#[test]
 fn a_promotion_without_a_source_names_both_ways() {
     let target = broker();
     let said = target.ask(&["mirror", "promote", "--execute"]).failed(2);
