@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::Topic;
+use klamm_cli_base::backup::{Gap, Topic};
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
 use klamm_storage::reader::LogReader;
 use klamm_storage::{DamageKind, Disk, StorageError};
@@ -20,13 +20,31 @@ pub fn is_filler(header: &BatchHeader) -> bool {
     header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP
 }
 
-/// The lost parts of `offsets`, in order. The gaps of `topic` are no losses. Only the segments that a repair may have touched
-/// are read: those beside a `.kept` file, and tiny ones.
+/// The lost parts of `offsets`, in order. The gaps of `topic` and the source's own empty batches are no losses.
 pub fn find(
     disk: &dyn Disk,
     reader: &LogReader,
     offsets: &Range<Offset>,
     (topic, partition): (&Topic, i32),
+) -> anyhow::Result<Vec<Range<i64>>> {
+    let overlaps = |gap: &Gap, range: &Range<i64>| {
+        gap.partition == partition && gap.start < range.end && range.start < gap.end
+    };
+    let mut lost = repaired(disk, reader, offsets, topic)?;
+    lost.retain(|it| !topic.gaps.iter().chain(&topic.empty_at_source).any(|gap| overlaps(gap, it)));
+    let noted = topic.losses.iter().filter(|gap| overlaps(gap, &(offsets.start.0..offsets.end.0)));
+    lost.extend(noted.map(|gap| gap.start..gap.end));
+    lost.sort_by_key(|it| it.start);
+    lost.dedup();
+    Ok(lost)
+}
+
+/// The empty batches in the segments that a repair may have touched: those beside a `.kept` file, and tiny ones.
+fn repaired(
+    disk: &dyn Disk,
+    reader: &LogReader,
+    offsets: &Range<Offset>,
+    topic: &Topic,
 ) -> anyhow::Result<Vec<Range<i64>>> {
     let entries =
         disk.list(reader.dir()).with_context(|| format!("cannot read {}", reader.dir().display()))?;
@@ -46,8 +64,6 @@ pub fn find(
             lost.extend(fillers(reader, segment.base.max(offsets.start)..end)?);
         }
     }
-    let gaps = || topic.gaps.iter().filter(|gap| gap.partition == partition);
-    lost.retain(|it| !gaps().any(|gap| gap.start < it.end && it.start < gap.end));
     Ok(lost)
 }
 

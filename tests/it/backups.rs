@@ -311,8 +311,10 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
     let whole = fs::read(scene.dir().join(segment)).unwrap();
     let (half, mut flipped) = (whole.len() / 2, whole.clone());
     flipped[half + 66] ^= 1;
-    for damaged in [&whole[..half], &whole[..half + 9], &flipped] {
-        let copy = scene.copy();
+    let copies = [scene.copy(), scene.copy(), scene.copy()];
+    // The last copy loses the same records twice.
+    for (number, damaged) in [(0, &whole[..half]), (1, &whole[..half + 9]), (2, &flipped), (2, &flipped)] {
+        let copy = &copies[number];
         let dir = copy.path().to_str().unwrap();
         fs::write(copy.path().join(segment), damaged).unwrap();
         run(klamm().args(["verify", "--repair", dir])).well();
@@ -323,8 +325,35 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
         ask("backup DIR u --cut").well();
         ask("backup DIR u").well();
         ask("restore DIR u --as v").well();
+        assert!(ask("restore DIR u --as v --run 1").failed(1).contains("offsets 4 to"));
         assert_eq!(on(copy.path(), "consume u -e").well(), ask("consume u -e").well());
     }
+}
+
+#[test]
+fn records_that_the_source_has_lost_in_a_repair_are_no_loss_of_the_backup() {
+    let mut scene = Scene::new("--topic u:1");
+    for first in [0, 2, 4] {
+        produce(&scene.source, "u", first..first + 2);
+    }
+    let damage_and_repair = |dir: &Path, at: fn(usize) -> usize| {
+        let segment = dir.join("u-0/00000000000000000000.log");
+        let mut bytes = fs::read(&segment).unwrap();
+        let at = at(bytes.len());
+        bytes[at] ^= 1;
+        fs::write(&segment, bytes).unwrap();
+        run(klamm().args(["verify", "--repair"]).arg(dir)).well();
+    };
+    scene.back_up(&["u"]).well();
+    let repaired = scene.copy();
+    damage_and_repair(repaired.path(), |size| size / 3 + 66);
+    (scene.source, scene.backup) = (Serving::on(repaired, &[]), tempfile::tempdir().unwrap());
+    scene.back_up(&["u"]).well();
+    // The `.kept` file of this repair makes the next runs read the segment.
+    damage_and_repair(scene.dir(), |_| 66);
+    scene.back_up(&["u", "--cut"]).well();
+    scene.back_up(&["u"]).well();
+    assert_eq!(scene.saved("u"), scene.given("u"));
 }
 
 #[test]

@@ -163,7 +163,7 @@ fn a_run_or_a_time_selects_the_old_line_of_a_recreated_topic() {
     back_up(&source, copy.path());
 
     let (target, until) = (Serving::start(&[]), (now - 5_000).to_string());
-    restore(copy.path(), &target, &[], &[]).well();
+    assert!(restore(copy.path(), &target, &[], &[]).failed(0).contains("old.1.t has records"));
     assert_eq!(target.ask(&["topics", "list", "--json"]).json().len(), 1);
     assert_eq!(consume(&target, "t", "%T"), [(now - 1_000).to_string()]);
     let choices: [&[&str]; 3] = [&["t", "--run", "1"], &["t", "--until", &until], &["old.1.t"]];
@@ -211,6 +211,11 @@ fn a_killed_restore_resumes_and_late_requests_add_no_duplicates() {
         killed.wait().unwrap();
         let shown = plan(copy.path(), &target, &[way, &["--json"]].concat()).json().remove(0);
         assert_eq!(shown["topics"][0]["action"], "resume");
+        if way.is_empty() {
+            assert!(
+                restore(copy.path(), &target, &["--produce"], &[]).failed(1).contains("without '--produce'")
+            );
+        }
 
         let mut late = start_slowly(copy.path(), &target, way);
         await_records_beyond(&target, end + 2_000, &mut late);
@@ -405,6 +410,25 @@ fn what_no_run_has_finished_is_restored_only_on_request() {
     assert_eq!(consume(&target, "t", "%s"), ["c", "d", "e", "f"]);
     let opened = run(klamm().args(["topics", "create", "v", "-d"]).arg(copy.path()));
     assert!(opened.err.contains("may lack records and group offsets"), "{opened:?}");
+}
+
+#[test]
+fn new_partitions_and_deleted_topics_that_no_run_has_finished_are_pointed_out() {
+    let (source, target) = (trimmed_source(), Serving::start(&[]));
+    let copy = backup(&source);
+    produce(&source, &["u"], "a\n");
+    source.ask(&["topics", "alter", "t", "-p", "2"]).well();
+    back_up(&source, copy.path());
+    fs::remove_file(copy.path().join("backup-run-0000000002.json")).unwrap();
+    assert!(plan(copy.path(), &target, &["t"]).failed(1).contains("has copied topic t to its end"));
+    source.ask(&["topics", "delete", "t", "u", "--execute"]).well();
+    produce(&source, &["t"], "new\n");
+    back_up(&source, copy.path());
+    for topic in ["u", "old.1.t"] {
+        let said = plan(copy.path(), &target, &[topic]).failed(0);
+        assert!(said.contains(&format!("has copied topic {topic} to its end")), "{said}");
+    }
+    assert!(!plan(copy.path(), &target, &["t"]).failed(0).contains("to its end"));
 }
 
 #[test]

@@ -37,6 +37,12 @@ pub struct Topic {
     pub settings: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
+    /// The empty batches that came from the source, which look like those that a repair leaves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub empty_at_source: Vec<Gap>,
+    /// In an old line, what a repair had dropped before the cut. Its `.kept` files stay in the partition that was cut.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Gap>,
     /// When a run first found that the source no longer has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deleted_ms: Option<i64>,
@@ -44,7 +50,7 @@ pub struct Topic {
     pub old_line: Option<OldLine>,
 }
 
-/// Offsets that the source deleted before they were copied. Empty batches stand for them in the log.
+/// Offsets for which the log has empty batches, as when the source deleted them before they were copied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {
     pub partition: i32,

@@ -59,7 +59,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         let is_current = listed.old_line.is_none() && !was_deleted;
         if choice.selection.includes(&name) && (is_current || choice.is_named(&name)) {
             let stored = reader.line_at_time(&name, listed, &mut contents.warnings)?;
-            contents.defects.extend(reader.unfinished(&stored));
+            reader.check_finished(&stored, &mut contents);
             contents.defects.extend(reader.losses(&stored)?);
             contents.topics.push(stored);
         }
@@ -110,14 +110,29 @@ impl Reader<'_> {
         let mut stored = self.topic(name, listed)?;
         warnings.extend(self.expired(&stored));
         stored.cut(until_ms)?;
-        let Some(until_ms) = until_ms else { return Ok(stored) };
         let lines = self
             .catalog
             .topics
             .iter()
             .filter_map(|(line_name, it)| Some((it.old_line.as_ref()?, line_name, it)));
-        let mut lines: Vec<_> =
-            lines.filter(|(line, ..)| line.topic == name.as_str() && line.found_ms > until_ms).collect();
+        let mut lines: Vec<_> = lines.filter(|(line, ..)| line.topic == name.as_str()).collect();
+        let passed_over = |line_name: &str| {
+            format!(
+                "{line_name} has records that topic {name} had earlier; they are restored only if it is named"
+            )
+        };
+        let Some(until_ms) = until_ms else {
+            lines.retain(|(line, line_name, _)| {
+                line.cut.is_none() && !self.choice.selection.topics.contains(line_name)
+            });
+            warnings.extend(lines.iter().map(|(_, line_name, _)| passed_over(line_name)));
+            return Ok(stored);
+        };
+        // After a repair, the records that were cut have been copied again.
+        let is_repair = |line: &lists::OldLine, listed: &lists::Topic| {
+            line.cut.as_ref().zip(listed.losses.first()).is_some_and(|(cut, lost)| cut.offset == lost.start)
+        };
+        lines.retain(|(line, _, listed)| line.found_ms > until_ms && !is_repair(line, listed));
         lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
         let (mut taken, mut passed) = (Vec::new(), Vec::new());
         for (line, line_name, listed) in lines {
@@ -128,7 +143,9 @@ impl Reader<'_> {
                     stored.cut(Some(until_ms))?;
                     stored.rename(name);
                     stored.source_name = name.clone();
-                    taken = vec![format!("topic {name} was recreated after that time, so {line_name} is restored")];
+                    taken = vec![format!(
+                        "topic {name} was recreated after that time, so {line_name} is restored"
+                    )];
                 }
                 Some(cut) if self.undo_cut(&mut stored, (&line_name, line, cut), until_ms)? => {
                     taken.push(format!(
@@ -136,9 +153,7 @@ impl Reader<'_> {
                         cut.partition, cut.offset
                     ));
                 }
-                _ => passed.push(format!(
-                    "{line_name} has records that topic {name} had earlier; they are restored only if it is named"
-                )),
+                _ => passed.push(passed_over(line_name.as_str())),
             }
         }
         warnings.extend(taken.into_iter().chain(passed));
@@ -176,19 +191,27 @@ impl Reader<'_> {
         Ok(true)
     }
 
-    /// Says so if no run has copied the whole topic. Later runs cannot add to an old line or to a deleted topic.
-    fn unfinished(&self, stored: &StoredTopic) -> Option<String> {
-        let listed = self.catalog.topics.get(stored.name().as_str())?;
-        let is_current =
-            listed.old_line.is_none() && listed.deleted_ms.is_none() && stored.topic.id == Some(listed.id);
+    /// Says so if no run has copied the whole topic. That is only a warning once the source has deleted it, because no
+    /// later run can add to it.
+    fn check_finished(&self, stored: &StoredTopic, contents: &mut Contents) {
+        let own = self.catalog.topics.get(stored.name().as_str()).filter(|it| Some(it.id) == stored.topic.id);
+        let Some(listed) =
+            own.or_else(|| self.catalog.topics.values().find(|it| Some(it.id) == stored.topic.id))
+        else {
+            return;
+        };
         let offsets = name_in(self.run, listed.id).and_then(|name| self.run.offsets.get(name));
-        let is_copied = offsets.is_some_and(|all| all.iter().all(|it| it.complete_ms.is_some()));
-        (self.run.number > 0 && is_current && !is_copied).then(|| {
-            format!(
-                "no run of the backup has copied topic {} to its end, so it may lack records and groups",
-                stored.name()
-            )
-        })
+        let copied = offsets.into_iter().flatten().filter(|it| it.complete_ms.is_some()).count();
+        let is_cut = listed.old_line.as_ref().is_some_and(|line| line.cut.is_some());
+        if self.run.number == 0 || is_cut || copied >= stored.logs.len() {
+            return;
+        }
+        let is_current = listed.old_line.is_none() && listed.deleted_ms.is_none();
+        let list = if is_current { &mut contents.defects } else { &mut contents.warnings };
+        list.push(format!(
+            "no run of the backup has copied topic {} to its end, so it may lack records and groups",
+            stored.name()
+        ));
     }
 
     fn losses(&self, stored: &StoredTopic) -> anyhow::Result<Vec<String>> {

@@ -1,5 +1,7 @@
 //! Appends the source's batches to the logs, and tells where each log ends.
 
+use std::ops::Range;
+
 use anyhow::{Context as _, bail, ensure};
 use klamm_cli_base::backup::Gap;
 use klamm_record::{BatchHeader, batches};
@@ -37,6 +39,7 @@ impl Store {
     pub(super) fn write(&mut self, runs: &[Run]) -> anyhow::Result<()> {
         self.store_gaps(runs)?;
         let (mut producer_id, mut leader_epoch, mut with_holes) = (0, 0, Vec::new());
+        let mut empty = Vec::new();
         for run in runs {
             let (mut next, mut has_holes) = (Offset(run.from.max(run.source_start)), false);
             for batch in batches(&run.batches) {
@@ -45,9 +48,11 @@ impl Store {
                 leader_epoch = leader_epoch.max(header.leader_epoch.0);
                 has_holes |= header.base_offset > next;
                 next = header.next_offset();
+                empty.extend(is_filler(&header).then_some((&run.partition, header.base_offset.0..next.0)));
             }
             with_holes.extend(has_holes.then(|| run.partition.clone()));
         }
+        self.store_empty_batches(empty)?;
         self.reserve(producer_id, leader_epoch)?;
         for run in runs {
             self.logs.get_mut(&run.partition)?.lead_up_to(run, self.now_ms)?;
@@ -63,6 +68,20 @@ impl Store {
             self.logs.sync(self.now_ms)?;
         }
         Ok(())
+    }
+
+    fn store_empty_batches(&mut self, empty: Vec<(&TopicPartition, Range<i64>)>) -> anyhow::Result<()> {
+        if empty.is_empty() {
+            return Ok(());
+        }
+        let mut catalog = self.catalog.clone();
+        for (TopicPartition { topic, partition }, Range { start, end }) in empty {
+            let Some(topic) = catalog.topics.get_mut(topic.as_str()) else { continue };
+            // After a crash the same batch comes again.
+            topic.empty_at_source.retain(|known| known.partition != *partition || known.start < start);
+            topic.empty_at_source.push(Gap { partition: *partition, start, end, found_ms: self.now_ms });
+        }
+        self.update(catalog)
     }
 
     fn store_gaps(&mut self, runs: &[Run]) -> anyhow::Result<()> {

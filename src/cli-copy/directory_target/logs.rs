@@ -91,10 +91,11 @@ impl Logs {
     }
 
     pub(super) fn recall_completion(&mut self, run: &Run, catalog: &Catalog) {
+        // A topic may have become an old line since.
+        let names: BTreeMap<_, _> = run.catalog.topics.iter().map(|(name, topic)| (topic.id, name)).collect();
         for (partition, slot) in &mut self.slots {
-            let name = partition.topic.as_str();
-            let id_in = |catalog: &Catalog| catalog.topics.get(name).map(|topic| topic.id);
-            if id_in(&run.catalog) == id_in(catalog) {
+            if let Some(name) = catalog.topics.get(partition.topic.as_str()).and_then(|it| names.get(&it.id))
+            {
                 slot.complete_ms = run.offsets_of(name, partition.partition).and_then(|it| it.complete_ms);
             }
         }

@@ -27,9 +27,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use klamm_cli_base::exit::in_one_line;
-use klamm_storage::Disk;
+use klamm_storage::{Disk, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 
@@ -104,7 +104,7 @@ impl DirectoryTarget {
             anyhow::bail!("{failure}");
         }
         let store = self.store.as_mut().context("the backup was not prepared")?;
-        let result = work(store);
+        let result = work(store).map_err(|error| explain_full_disk(error, &self.path));
         store.notices.drain(..).for_each(&self.on_notice);
         result.inspect_err(|error| self.failure = Some(in_one_line(error)))
     }
@@ -125,6 +125,17 @@ impl DirectoryTarget {
             self.with_store(|store| store.check_for_losses(description))?;
         }
         Ok(Prepared::default())
+    }
+}
+
+/// The storage layer advises a broker's operator to delete topics, which would end the backup.
+fn explain_full_disk(error: anyhow::Error, path: &Path) -> anyhow::Error {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<std::io::Error>());
+    match causes.find(|cause| !disk_full_hint(cause).is_empty()) {
+        Some(cause) => {
+            anyhow!("cannot write to {}: {cause}; make room, and the next run continues", path.display())
+        }
+        None => error,
     }
 }
 

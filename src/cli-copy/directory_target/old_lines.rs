@@ -1,6 +1,7 @@
 //! Keeps what the source has replaced, as topics named `old.NUMBER.TOPIC`: the whole of a topic that was recreated, or the
 //! end of a partition that diverged.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -135,7 +136,14 @@ impl Store {
         if slot.is_empty() {
             return slot.restart_at(offset, self.now_ms);
         }
-        let topic = self.topic(name)?;
+        let (topic, mut lost) = (self.topic(name)?, self.losses(partition)?);
+        lost.retain(|it| it.end > offset.0);
+        let loss = |it: Range<i64>| lists::Gap {
+            partition: partition.partition,
+            start: it.start,
+            end: it.end,
+            found_ms: self.now_ms,
+        };
         let cut = lists::Cut {
             topic_id: topic.id,
             partition: partition.partition,
@@ -148,6 +156,7 @@ impl Store {
             partitions: partition.partition + 1,
             replication_factor: topic.replication_factor,
             settings: topic.settings.clone(),
+            losses: lost.into_iter().map(loss).collect(),
             old_line: Some(line),
             ..lists::Topic::default()
         };
@@ -172,14 +181,13 @@ impl Store {
             self.write_groups()?;
             self.truncate(&from, offset)?;
             let mut catalog = self.catalog.clone();
-            let gaps = catalog.topics.get_mut(&name).map(|topic| {
-                topic
-                    .gaps
-                    .extract_if(.., |gap| gap.partition == cut.partition && gap.start >= offset.0)
-                    .collect()
+            let is_moved = |gap: &mut lists::Gap| gap.partition == cut.partition && gap.start >= offset.0;
+            let moved = catalog.topics.get_mut(&name).map(|topic| {
+                [&mut topic.gaps, &mut topic.empty_at_source]
+                    .map(|all| all.extract_if(.., is_moved).collect())
             });
             if let Some(topic) = catalog.topics.get_mut(&old_name) {
-                topic.gaps = gaps.unwrap_or_default();
+                [topic.gaps, topic.empty_at_source] = moved.unwrap_or_default();
                 topic.old_line.iter_mut().flat_map(|line| &mut line.cut).for_each(|cut| cut.is_done = true);
             }
             self.update(catalog)?;

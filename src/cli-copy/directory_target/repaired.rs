@@ -37,18 +37,10 @@ impl Store {
         Ok(())
     }
 
-    fn losses(&self, partition: &TopicPartition) -> anyhow::Result<Vec<Range<i64>>> {
+    pub(super) fn losses(&self, partition: &TopicPartition) -> anyhow::Result<Vec<Range<i64>>> {
         let Some(topic) = self.catalog.topics.get(partition.topic.as_str()) else { return Ok(Vec::new()) };
         let slot = self.logs.get(partition)?;
         let offsets = slot.start()..slot.log.log_end_offset();
-        let mut lost = losses::find(self.disk(), &slot.reader(), &offsets, (topic, partition.partition))?;
-        // An empty batch that has come again after a cut is the source's own.
-        let cuts = || self.catalog.topics.values().filter_map(|it| it.old_line.as_ref()?.cut.as_ref());
-        lost.retain(|it| {
-            !cuts().any(|cut| {
-                (cut.topic_id, cut.partition, cut.offset) == (topic.id, partition.partition, it.start)
-            })
-        });
-        Ok(lost)
+        losses::find(self.disk(), &slot.reader(), &offsets, (topic, partition.partition))
     }
 }

@@ -25,6 +25,7 @@ use crate::producing_target::{Inspection, ProducingTarget, Standing};
 const OPERATIONS_FROM: i16 = 8;
 /// What a broker sends if it does not tell them.
 const OPERATIONS_UNKNOWN: i32 = i32::MIN;
+const IS_MIRROR: &str = "it is a mirror in the target";
 
 /// A topic of the target.
 #[derive(Debug, Clone, Default)]
@@ -35,7 +36,7 @@ pub(super) struct Present {
     offsets: Vec<Range<i64>>,
     pub(super) settings: Settings,
     may_write: bool,
-    /// `None` if the target cannot take verbatim writes.
+    /// `None` if the target does not tell, as Apache Kafka does not.
     mirror: Option<MirrorTopic>,
 }
 
@@ -85,10 +86,9 @@ impl Present {
         let names: Vec<&str> = all.keys().map(TopicName::as_str).collect();
         let mut described =
             settings::describe_all(cluster, names.iter().map(|it| settings::topic(it)), None).await?;
-        let mirrors = if is_verbatim {
-            Mirrors::new(cluster.clone()).describe(Some(&names)).await?
-        } else {
-            Vec::new()
+        let mirrors = match Mirrors::new(cluster.clone()).describe(Some(&names)).await {
+            Err(_) if !is_verbatim => Vec::new(),
+            mirrors => mirrors?,
         };
         let mut mirrors: BTreeMap<String, MirrorTopic> =
             mirrors.into_iter().map(|it| (it.name.clone(), it)).collect();
@@ -205,6 +205,13 @@ impl Survey {
                 let source = topics.source_of(self.cluster_id.as_deref(), &stored.topic);
                 verbatim_verdict(&stored, present, mirror, is_copy_of(mirror, &source))
             }
+            (None, Some(mirror)) if mirror.state == MirrorState::Mirror => Err(IS_MIRROR.to_owned()),
+            (None, Some(mirror)) if mirror.state.is_read_only() => {
+                return Ok(Err(
+                    "a restore that keeps its offsets has not finished; continue that without '--produce'"
+                        .to_owned(),
+                ));
+            }
             _ if has < needs => Ok(Action::Fill),
             _ if stored.topic.id == Some(present.id) && !present.is_empty() => {
                 Err("it is the topic that the backup was made of".to_owned())
@@ -246,7 +253,7 @@ fn verbatim_verdict(stored: &StoredTopic, present: &Present, mirror: &MirrorTopi
             Ok(Action::Promote)
         }
         MirrorState::Promoted if is_copy && promoted_at.eq(ends()) => Ok(Action::None),
-        MirrorState::Mirror => Err("it is a mirror in the target".to_owned()),
+        MirrorState::Mirror => Err(IS_MIRROR.to_owned()),
         MirrorState::Restore | MirrorState::Stopping => {
             Err("another restore of it has not finished".to_owned())
         }
