@@ -124,10 +124,6 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
 }
 
 fn change(review: &NodeReview, config: &BrokerConfig, name: &str, running: Option<&str>) -> Option<String> {
-    // Kafka calls a key static that is not set itself, if a synonym such as log.retention.hours is.
-    if running.is_none() && DATA.contains(&name) {
-        return addition(review, config, name, running);
-    }
     let has = running.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
     (!is_kept(review, config, name, running)).then(|| match review.settings.get(name) {
         Some(own) => format!("the node runs with {has}, and the file has {}", own.trim()),
