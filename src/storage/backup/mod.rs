@@ -157,7 +157,8 @@ impl Marker {
         }
         parents.sort();
         parents.dedup();
-        for parent in parents {
+        // Subdirectories come first: a file that moves into one must not lose its old name before it has the new one.
+        for parent in parents.into_iter().rev() {
             disk.sync_dir(&parent).map_err(StorageError::io("sync", &parent))?;
         }
         self.write(disk, dir)
