@@ -31,7 +31,11 @@ pub fn find(
         gap.partition == partition && gap.start < range.end && range.start < gap.end
     };
     let mut lost = repaired(disk, reader, offsets, topic)?;
-    lost.retain(|it| !topic.gaps.iter().chain(&topic.empty_at_source).any(|gap| overlaps(gap, it)));
+    // A repair covers adjacent damaged batches with one empty batch.
+    for gap in topic.gaps.iter().chain(&topic.empty_at_source).filter(|gap| gap.partition == partition) {
+        let around = |it: &Range<i64>| [it.start..it.end.min(gap.start), it.start.max(gap.end)..it.end];
+        lost = lost.iter().flat_map(around).filter(|it| !it.is_empty()).collect();
+    }
     let noted = topic.losses.iter().filter(|gap| overlaps(gap, &(offsets.start.0..offsets.end.0)));
     lost.extend(noted.map(|gap| gap.start..gap.end));
     lost.sort_by_key(|it| it.start);

@@ -325,9 +325,31 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
         ask("backup DIR u --cut").well();
         ask("backup DIR u").well();
         ask("restore DIR u --as v").well();
+        assert!(ask("restore DIR u --as v --until -1h").failed(0).contains("old.1.u has records"));
         assert!(ask("restore DIR u --as v --run 1").failed(1).contains("offsets 4 to"));
         assert_eq!(on(copy.path(), "consume u -e").well(), ask("consume u -e").well());
     }
+}
+
+#[test]
+fn records_that_were_lost_together_with_the_empty_batch_of_a_gap_are_reported() {
+    let scene = Scene::new("--topic u:1");
+    let segment = scene.dir().join("u-0/00000000000000000000.log");
+    produce(&scene.source, "u", 0..2);
+    scene.back_up(&["u"]).well();
+    let gap_at = fs::read(&segment).unwrap().len();
+    for first in [2, 4, 6] {
+        produce(&scene.source, "u", first..first + 2);
+    }
+    scene.source.ask(&words("offsets trim u:0=4 --execute")).well();
+    scene.back_up(&["u"]).failed(3);
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[gap_at..gap_at + 100].fill(0);
+    fs::write(&segment, bytes).unwrap();
+    run(klamm().args(["verify", "--repair"]).arg(scene.dir())).well();
+    assert!(scene.back_up(&["u"]).failed(1).contains("offsets 4 to 5"));
+    scene.back_up(&["u", "--cut"]).failed(3);
+    assert_eq!(on(scene.dir(), "consume u -e").well(), "0\n1\n4\n5\n6\n7\n");
 }
 
 #[test]

@@ -128,11 +128,7 @@ impl Reader<'_> {
             warnings.extend(lines.iter().map(|(_, line_name, _)| passed_over(line_name)));
             return Ok(stored);
         };
-        // After a repair, the records that were cut have been copied again.
-        let is_repair = |line: &lists::OldLine, listed: &lists::Topic| {
-            line.cut.as_ref().zip(listed.losses.first()).is_some_and(|(cut, lost)| cut.offset == lost.start)
-        };
-        lines.retain(|(line, _, listed)| line.found_ms > until_ms && !is_repair(line, listed));
+        lines.retain(|(line, ..)| line.found_ms > until_ms);
         lines.sort_by_key(|(line, ..)| std::cmp::Reverse(line.number));
         let (mut taken, mut passed) = (Vec::new(), Vec::new());
         for (line, line_name, listed) in lines {
@@ -146,6 +142,10 @@ impl Reader<'_> {
                     taken = vec![format!(
                         "topic {name} was recreated after that time, so {line_name} is restored"
                     )];
+                }
+                // It begins with a loss, and what the source still had has been copied again.
+                Some(cut) if listed.losses.first().is_some_and(|lost| lost.start == cut.offset) => {
+                    passed.push(passed_over(line_name.as_str()));
                 }
                 Some(cut) if self.undo_cut(&mut stored, (&line_name, line, cut), until_ms)? => {
                     taken.push(format!(
