@@ -468,6 +468,12 @@ impl<'a> Promotion<'a> {
             let id = description.topic(&it.name).map(|topic| topic.id.unwrap_or_default());
             id.is_some_and(|id| it.source.topic_id.is_zero() || id == it.source.topic_id)
         };
+        for topic in promoted.iter().filter(|it| description.topic(&it.name).is_some() && !is_same(it)) {
+            output.warn(format_args!(
+                "the source has recreated topic {}, and the target has none of its new records",
+                topic.name
+            ));
+        }
         let promoted: BTreeMap<&str, &MirrorTopic> =
             promoted.iter().filter(is_same).map(|it| (it.name.as_str(), *it)).collect();
         let end = |partition: &TopicPartition| {

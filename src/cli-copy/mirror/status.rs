@@ -12,7 +12,7 @@ use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print
 use serde::Serialize;
 
 use super::{Clusters, copies, unmirrored};
-use crate::cluster_target::last_batches;
+use crate::cluster_target::{last_batches, settings};
 use crate::copier::{Bounds, LastBatch, Selection, lag_text, parse_pattern};
 
 const DIVERGED: &str =
@@ -205,8 +205,21 @@ async fn diverged(
     let (ours, theirs) =
         tokio::join!(last_batches::fetch(target, assignments()), last_batches::fetch(source, assignments()));
     let place = |batch: &LastBatch| (batch.base_offset, batch.next_offset, batch.leader_epoch);
-    let differs = |(partition, our): &(TopicPartition, Result<LastBatch, _>)| matches!((our, theirs.get(partition)), (Ok(our), Some(Ok(their))) if place(our) != place(their));
-    ours.into_iter().filter(differs).map(|(partition, _)| partition).collect()
+    let mut diverged = Vec::new();
+    for (partition, our) in ours {
+        let (Ok(our), Some(Ok(their))) = (our, theirs.get(&partition)) else { continue };
+        if place(&our) != place(their)
+            || (our.crc != their.crc && !may_be_compacted(source, &partition.topic).await)
+        {
+            diverged.push(partition);
+        }
+    }
+    diverged
+}
+
+async fn may_be_compacted(cluster: &Cluster, topic: &TopicName) -> bool {
+    let described = settings::describe(cluster, settings::topic(topic.as_str())).await.unwrap_or_default();
+    described.effective.get("cleanup.policy").is_none_or(|policy| policy.contains("compact"))
 }
 
 pub(super) fn partitions_of(topic: &TopicName, count: usize) -> impl Iterator<Item = TopicPartition> {
