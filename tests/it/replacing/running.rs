@@ -66,6 +66,12 @@ fn a_file_that_differs_from_the_running_node_is_found_out() {
     let tuned = check(&nodes, ("num.partitions=4\n", ""), "klamm");
     assert!(obstacles(&tuned).is_empty() && Value::from(tuned).to_string().contains("num.partitions=4"));
 
+    for equivalent in
+        [("/metadata\n", "/metadata/\n"), ("num.partitions=4", "allow.everyone.if.no.acl.found=false")]
+    {
+        assert_lines(&obstacles(&check(&nodes, equivalent, "klamm")), &[]);
+    }
+
     let second = format!(",{}/b", nodes.dir(0).display());
     let [voter, own] = [("2@", 1), ("CONTROLLER://", 0)].map(|(prefix, place)| {
         [nodes.controllers[place], free_port()].map(|port| format!("{prefix}127.0.0.1:{port}"))

@@ -7,8 +7,8 @@ use std::path::Path;
 use klamm_cli_base::queries::{self, LogDir};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_config::{
-    BrokerConfig, ConfigKey, ConfigSource, ListenAddress, Listener, METRICS_LISTENER, SecurityProtocol,
-    broker_key,
+    BrokerConfig, ConfigKey, ConfigSource, Fallback, ListenAddress, Listener, METRICS_LISTENER,
+    SecurityProtocol, broker_key,
 };
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
@@ -106,7 +106,7 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
             source if source == ConfigSource::DefaultConfig.id() => addition(review, config, name, running),
             _ => None,
         };
-        let Some(found) = found else { continue };
+        let Some(found) = found.filter(|_| !has_same_effect(config, settings, name)) else { continue };
         let is_obstacle = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
         findings.push(match is_obstacle {
             true => Finding::failed(STEP, found, Some(REMEDY.to_owned())),
@@ -123,6 +123,20 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
     findings
 }
 
+/// For the keys whose default comes from another key.
+fn has_same_effect(config: &BrokerConfig, settings: &Settings, name: &str) -> bool {
+    let running = |names: &[&str]| names.iter().find_map(|name| settings.get(*name)?.value.as_deref());
+    match name {
+        "metadata.log.dir" => running(&[name, "log.dirs", "log.dir"])
+            .and_then(|dirs| dirs.split(',').next())
+            .is_some_and(|first| Path::new(first.trim()) == config.metadata_log_dir),
+        "inter.broker.listener.name" => running(&[name, "security.inter.broker.protocol"])
+            .zip(config.text(name))
+            .is_some_and(|(running, own)| running.eq_ignore_ascii_case(own.trim())),
+        _ => false,
+    }
+}
+
 fn change(review: &NodeReview, config: &BrokerConfig, name: &str, running: Option<&str>) -> Option<String> {
     let has = running.map_or_else(|| name.to_owned(), |value| format!("{name}={value}"));
     (!is_kept(review, config, name, running)).then(|| match review.settings.get(name) {
@@ -134,6 +148,7 @@ fn change(review: &NodeReview, config: &BrokerConfig, name: &str, running: Optio
 /// The value is not shown, because it may be a password.
 fn addition(review: &NodeReview, config: &BrokerConfig, name: &str, default: Option<&str>) -> Option<String> {
     let (key, written) = (broker_key(name)?, review.settings.get(name)?);
+    let default = default.or(if let Fallback::Value(value) = key.default { Some(value) } else { None });
     let effective = config.text(name).unwrap_or_else(|| written.clone());
     let is_default = [written, &effective].iter().any(|it| is_same(key, default.unwrap_or_default(), it));
     (!is_default).then(|| format!("the file sets {name}, and the node runs without that"))
