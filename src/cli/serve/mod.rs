@@ -445,14 +445,21 @@ async fn ignore(signals: &mut Signals) {
 
 /// Reads a server.properties in UTF-8, UTF-16 or ISO 8859-1.
 fn read_properties(path: &Path) -> anyhow::Result<properties::Pairs> {
+    parse_properties(path, &read_file(path)?)
+}
+
+fn read_file(path: &Path) -> anyhow::Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+fn parse_properties(path: &Path, bytes: &[u8]) -> anyhow::Result<properties::Pairs> {
     let name = path.display();
-    let bytes = fs::read(path).with_context(|| format!("cannot read {name}"))?;
     let wrong = |error: ConfigError| bad_file(format!("{name}: {error}"));
-    if text_file::ByteOrderMark::of(&bytes).is_some() || text_file::unmarked_utf16(&bytes).is_some() {
-        let text = text_file::decode(&bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
+    if text_file::ByteOrderMark::of(bytes).is_some() || text_file::unmarked_utf16(bytes).is_some() {
+        let text = text_file::decode(bytes).map_err(|why| bad_file(format!("{name}: {why}")))?;
         return properties::parse(&text).map_err(wrong);
     }
-    let (pairs, warning) = properties::parse_bytes(&bytes).map_err(wrong)?;
+    let (pairs, warning) = properties::parse_bytes(bytes).map_err(wrong)?;
     if let Some(warning) = warning {
         tracing::warn!("{name}: {warning}");
     }

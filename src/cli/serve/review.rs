@@ -9,16 +9,18 @@ use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, is_ignored_plugin
 use klamm_node::embedded::unwritable_partition;
 use klamm_node::{StartError, StartReview, supported_features};
 
-use super::{read_properties, references};
+use super::{parse_properties, read_file, references};
 
 const SETTINGS: &str = "settings";
 const DIRECTORIES: &str = "directories";
 
 pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<NodeReview> {
-    let mut layers = Layers { file: read_properties(path)?, flags: flags.to_vec(), ..Layers::default() };
+    let bytes = read_file(path)?;
+    let mut layers =
+        Layers { file: parse_properties(path, &bytes)?, flags: flags.to_vec(), ..Layers::default() };
     let mut review = NodeReview {
         settings: layers.file.iter().chain(flags).cloned().collect(),
-        is_misread_by_java: std::fs::read(path).is_ok_and(|bytes| is_misread_by_java(&bytes)),
+        is_misread_by_java: is_misread_by_java(&bytes),
         features: supported_features().collect(),
         ..NodeReview::default()
     };
