@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::{Gap, Topic};
+use klamm_cli_base::backup::Topic;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
 use klamm_storage::reader::LogReader;
 use klamm_storage::{DamageKind, Disk, StorageError};
@@ -27,16 +27,16 @@ pub fn find(
     offsets: &Range<Offset>,
     (topic, partition): (&Topic, i32),
 ) -> anyhow::Result<Vec<Range<i64>>> {
-    let overlaps = |gap: &Gap, range: &Range<i64>| {
-        gap.partition == partition && gap.start < range.end && range.start < gap.end
-    };
     let mut lost = repaired(disk, reader, offsets, topic)?;
     // A repair covers adjacent damaged batches with one empty batch.
     for gap in topic.gaps.iter().chain(&topic.empty_at_source).filter(|gap| gap.partition == partition) {
         let around = |it: &Range<i64>| [it.start..it.end.min(gap.start), it.start.max(gap.end)..it.end];
         lost = lost.iter().flat_map(around).filter(|it| !it.is_empty()).collect();
     }
-    let noted = topic.losses.iter().filter(|gap| overlaps(gap, &(offsets.start.0..offsets.end.0)));
+    let noted = topic
+        .losses
+        .iter()
+        .filter(|gap| gap.partition == partition && gap.start < offsets.end.0 && offsets.start.0 < gap.end);
     lost.extend(noted.map(|gap| gap.start..gap.end));
     lost.sort_by_key(|it| it.start);
     lost.dedup();

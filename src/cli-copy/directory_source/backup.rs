@@ -194,10 +194,7 @@ impl Reader<'_> {
     /// Says so if no run has copied the whole topic. That is only a warning once the source has deleted it, because no
     /// later run can add to it.
     fn check_finished(&self, stored: &StoredTopic, contents: &mut Contents) {
-        let own = self.catalog.topics.get(stored.name().as_str()).filter(|it| Some(it.id) == stored.topic.id);
-        let Some(listed) =
-            own.or_else(|| self.catalog.topics.values().find(|it| Some(it.id) == stored.topic.id))
-        else {
+        let Some(listed) = self.catalog.topics.values().find(|it| Some(it.id) == stored.topic.id) else {
             return;
         };
         let offsets = name_in(self.run, listed.id).and_then(|name| self.run.offsets.get(name));
