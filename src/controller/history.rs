@@ -5,8 +5,9 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use klamm_metadata::{MetadataRecord, records_of_file};
-use klamm_storage::inspect::BatchScan;
+use klamm_storage::disk::Access;
 use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::scan::{SCAN_WINDOW, Scanner};
 use klamm_types::{Offset, Uuid};
 
 use super::error::ControllerError;
@@ -34,9 +35,11 @@ impl FoundMetadata {
         let mut names: HashMap<Uuid, String> = HashMap::new();
         for base in segments {
             let path = claimant.folder().join(file_name(*base, Suffix::Log));
-            let mut scan = BatchScan::open(&*claimant.disk, &path, 0, u64::MAX).map_err(io(&path))?;
-            while let Ok(Some(batch)) = scan.next() {
-                for record in records_of_file(Bytes::copy_from_slice(batch.bytes)).unwrap_or_default() {
+            let file = claimant.disk.open(&path, Access::Read).map_err(io(&path))?;
+            let mut scanner = Scanner::reading(&*file, 0, file.len().map_err(io(&path))?, SCAN_WINDOW);
+            while let Ok(Some(batch)) = scanner.next() {
+                let bytes = Bytes::copy_from_slice(scanner.bytes(&batch).map_err(io(&path))?);
+                for record in records_of_file(bytes).unwrap_or_default() {
                     match record {
                         MetadataRecord::Topic(topic) => {
                             names.insert(topic.topic_id, topic.name.to_string());

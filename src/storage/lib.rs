@@ -36,7 +36,7 @@ pub mod reader;
 mod recovery;
 mod region;
 mod reserved_space;
-mod scan;
+pub mod scan;
 mod segment;
 mod time_index;
 pub mod transaction_index;

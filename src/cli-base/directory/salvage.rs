@@ -289,14 +289,14 @@ fn lone_segment(path: &Path, shown: &Path) -> anyhow::Result<(Offset, LoneSegmen
     file.read_at(&mut head, 0)?;
     let frame = BatchFrame::parse(&head).ok().filter(|frame| frame.base_offset >= Offset::ZERO);
     let written = frame.filter(|frame| frame.magic == MAGIC).map(|frame| frame.base_offset);
-    let base = match (first_intact(&file, u64::MAX)?, content_of(path), written) {
+    let base = match (first_intact(&*file, u64::MAX)?, content_of(path), written) {
         (None, _, None) => {
             bail!("it has no record batches; if it is compressed, pipe it into 'klamm consume -'")
         }
         (_, Some(Content::Log(base)), _) | (None, _, Some(base)) => base,
         (Some(intact), _, Some(base)) if base <= intact => base,
         // A compressed message set from before Kafka 0.11 has the offset of its last message.
-        (Some(_), ..) if first_intact(&file, 1)?.is_some() => Offset::ZERO,
+        (Some(_), ..) if first_intact(&*file, 1)?.is_some() => Offset::ZERO,
         (Some(intact), ..) => {
             let text =
                 format!("{}: position 0: the records before offset {intact} are unreadable", shown.display());

@@ -37,7 +37,7 @@ fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>
     let file = file.map_err(in_dir)?;
     let probed = io::copy(&mut stream.take(PIPE_PROBE_BYTES), &mut copy).map_err(in_dir)?;
     if probed == PIPE_PROBE_BYTES {
-        if first_intact(&file, u64::MAX)?.is_none() {
+        if first_intact(&*file, u64::MAX)?.is_none() {
             return Err(io::Error::other(format!("its first {probed} bytes contain no record batch")));
         }
         io::copy(stream, &mut copy).map_err(in_dir)?;

@@ -1,7 +1,6 @@
 //! Dumps one file of record batches, and reports damage in it.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
@@ -23,11 +22,8 @@ pub(super) fn log(
     coverage: &mut Coverage,
 ) -> Result<(), DumpError> {
     let file = target.open(&*dump.disk)?;
-    let mut walk = LogWalk::new(
-        Arc::clone(&file),
-        first_position(dump, target, &file),
-        dump.max_bytes.unwrap_or(u64::MAX),
-    )?;
+    let mut walk =
+        LogWalk::new(&*file, first_position(dump, target, &*file), dump.max_bytes.unwrap_or(u64::MAX))?;
     if let Some((folder, base)) = coverage.partition_dir_of(target) {
         walk = walk.within(base, folder.logs_after(base).next());
     }
@@ -67,12 +63,12 @@ pub(super) fn log(
 }
 
 /// The file position to start from for `--from`, taken from the offset index if the log confirms the entry.
-fn first_position(dump: &Dump<'_>, target: &Target, file: &Arc<dyn DiskFile>) -> u64 {
+fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn DiskFile) -> u64 {
     let find = || {
         let (base, first) = (target.segment()?, dump.range.first_offset()?);
         let index = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok()?;
         let position = index.position_before(first);
-        match LogWalk::new(Arc::clone(file), position, u64::MAX).ok()?.next().ok()?? {
+        match LogWalk::new(file, position, u64::MAX).ok()?.next().ok()?? {
             Step::Entry { raw, is_intact: true } if raw.frame().ok()?.base_offset <= first => Some(position),
             _ => None,
         }

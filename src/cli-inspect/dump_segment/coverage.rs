@@ -376,7 +376,7 @@ impl Check<'_> {
         let others = self.folder.others.iter().filter(|_| !self.folder.logs.is_empty());
         let renamed = others.filter_map(|path| {
             let file = self.disk.open(path, Access::Read).ok()?;
-            let base = first_intact(&file, 1).ok()??;
+            let base = first_intact(&*file, 1).ok()??;
             let what = format!(
                 "{} has batches, starting at offset {base}, that are in no segment of its directory: name the file \
                  to dump it",

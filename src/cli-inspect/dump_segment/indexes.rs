@@ -1,10 +1,12 @@
 //! Dumps offset and time indexes and checks them against their logs, as Kafka's tool does.
 
-use klamm_record::{BatchError, LegacyMessage, NO_TIMESTAMP, Scratch};
-use klamm_storage::inspect::{
-    BatchScan, OFFSET_ENTRY_SIZE, OffsetIndexFile, RawBatch, ScanFault, TIME_ENTRY_SIZE, TimeIndexFile,
-};
+use std::sync::Arc;
+
+use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
+use klamm_storage::disk::{Access, DiskFile};
+use klamm_storage::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_types::Offset;
 
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
@@ -21,7 +23,8 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
     if dump.index_sanity_check {
         return sanity(dump, target, index.sanity_fault());
     }
-    let mut log = open_log(dump, target, base);
+    let file = open_log(dump, target, base);
+    let mut log = file.as_deref().map(scanner_of).transpose()?;
     let mut mismatches = Vec::new();
     for (slot, entry) in index.entries.iter().enumerate() {
         // No real entry points to position 0, so this is the first zeroed entry of a preallocated index.
@@ -60,7 +63,8 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         return sanity(dump, target, times.sanity_fault());
     }
     let offsets = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok();
-    let mut log = open_log(dump, target, base);
+    let file = open_log(dump, target, base);
+    let mut log = file.as_deref().map(scanner_of).transpose()?;
     let mut findings = Findings::default();
     let mut previous_ms = NO_TIMESTAMP;
     for (slot, entry) in times.entries.iter().enumerate() {
@@ -68,7 +72,7 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         let position = offsets.as_ref().map_or(0, |index| index.position_before(entry.offset));
         let is_unwritten = entry.offset == base && entry.timestamp_ms == 0;
         if let Some(log) = log.as_mut().filter(|_| !is_unwritten) {
-            log.seek(position);
+            log.jump(position);
             match max_timestamp_at(log, entry.offset, &mut dump.scratch) {
                 TimeIndexMatch::Nothing => findings.missing(entry.offset, Offset::UNKNOWN),
                 TimeIndexMatch::Other(offset) => findings.missing(entry.offset, offset),
@@ -100,10 +104,10 @@ fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result
 }
 
 /// Opens the log of an index. Without it, the index is printed but not checked.
-fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<BatchScan> {
+fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dyn DiskFile>> {
     let path = target.path.with_file_name(file_name(base, Suffix::Log));
-    match BatchScan::open(&*dump.disk, &path, 0, u64::MAX) {
-        Ok(scan) => Some(scan),
+    match dump.disk.open(&path, Access::Read) {
+        Ok(file) => Some(file),
         Err(error) => {
             dump.output.warn(format_args!(
                 "{target} cannot be checked against its log: {}: {error}",
@@ -114,9 +118,13 @@ fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<BatchS
     }
 }
 
-fn last_offset_at(log: &mut BatchScan, position: u64) -> Option<Offset> {
-    log.seek(position);
-    log.next().ok().flatten()?.last_offset().ok()
+fn scanner_of(file: &dyn DiskFile) -> std::io::Result<Scanner<'_>> {
+    Ok(Scanner::reading(file, 0, file.len()?, LOOKUP_WINDOW))
+}
+
+fn last_offset_at(log: &mut Scanner<'_>, position: u64) -> Option<Offset> {
+    log.jump(position);
+    Some(log.peek().ok()??.last_offset)
 }
 
 /// What the log contains for a time index entry.
@@ -131,31 +139,22 @@ enum TimeIndexMatch {
     Broken(BatchError),
 }
 
-fn max_timestamp_at(log: &mut BatchScan, offset: Offset, scratch: &mut Scratch) -> TimeIndexMatch {
-    loop {
-        let raw = match log.next() {
-            Ok(Some(raw)) => raw,
-            Ok(None) | Err(ScanFault::Io(_) | ScanFault::Lost { .. }) => return TimeIndexMatch::Nothing,
-        };
-        match raw.last_offset() {
-            Ok(last) if last < offset => {}
-            Ok(last) if last > offset => return TimeIndexMatch::Other(last),
-            Ok(_) => {
-                return max_timestamp(&raw, scratch)
-                    .map_or_else(TimeIndexMatch::Broken, TimeIndexMatch::Batch);
-            }
-            Err(error) => return TimeIndexMatch::Broken(error),
-        }
+fn max_timestamp_at(log: &mut Scanner<'_>, offset: Offset, scratch: &mut Scratch) -> TimeIndexMatch {
+    let Ok(Some(batch)) = log.seek(offset) else { return TimeIndexMatch::Nothing };
+    if batch.last_offset > offset {
+        return TimeIndexMatch::Other(batch.last_offset);
     }
+    let Ok(bytes) = log.bytes(&batch) else { return TimeIndexMatch::Nothing };
+    max_timestamp(bytes, scratch).map_or_else(TimeIndexMatch::Broken, TimeIndexMatch::Batch)
 }
 
-fn max_timestamp(raw: &RawBatch<'_>, scratch: &mut Scratch) -> Result<i64, BatchError> {
+fn max_timestamp(bytes: &[u8], scratch: &mut Scratch) -> Result<i64, BatchError> {
     let mut max_ms = NO_TIMESTAMP;
-    if let Ok(message) = LegacyMessage::first(raw.bytes) {
+    if let Ok(message) = LegacyMessage::first(bytes) {
         message.for_each(&LIMITS, scratch, |inner| max_ms = max_ms.max(inner.timestamp_ms))?;
         return Ok(max_ms);
     }
-    let batch = raw.batch()?;
+    let batch = BatchRef::first(bytes)?;
     if batch.header.record_count == 0 {
         // Compaction removed its records. Kafka's tool reports a false mismatch here, even for Kafka's own logs.
         return Ok(batch.header.max_timestamp_ms);

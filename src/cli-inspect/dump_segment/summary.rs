@@ -170,7 +170,8 @@ fn read(
     coverage: &mut Coverage,
     mut advance: impl FnMut(u64),
 ) -> io::Result<Segment> {
-    let mut walk = LogWalk::new(log.open(disk)?, 0, u64::MAX)?;
+    let file = log.open(disk)?;
+    let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
     let location = coverage.partition_dir_of(log);
     if let Some((folder, base)) = location {
         walk = walk.within(base, folder.logs_after(base).next());

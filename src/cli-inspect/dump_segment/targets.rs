@@ -153,8 +153,8 @@ fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Resul
     }
     let content = match hint {
         Some(content) if content.holds_batches() => Some(content),
-        Some(content) => Some(first_intact(file, 1)?.map_or(content, Content::Log)),
-        None => match first_intact(file, u64::MAX)? {
+        Some(content) => Some(first_intact(&**file, 1)?.map_or(content, Content::Log)),
+        None => match first_intact(&**file, u64::MAX)? {
             Some(base) => Some(Content::Log(base)),
             None => small_content(&head).or_else(|| damaged_log(&head)),
         },

@@ -61,7 +61,7 @@ impl Outcomes {
         let has_base = |target: &Target| {
             target.path.file_name().and_then(|name| Content::of_renamed(name.to_str()?)).is_some()
         };
-        let first = next.open(disk).and_then(|file| first_intact(&file, u64::MAX)).ok().flatten();
+        let first = next.open(disk).and_then(|file| first_intact(&*file, u64::MAX)).ok().flatten();
         let are_siblings = log.folder() == next.folder() && has_base(log) && has_base(next);
         first == self.known.end() || (are_siblings && (first > self.known.end() || first.is_none()))
     }

@@ -7,8 +7,10 @@ use klamm_client::ClientOptions;
 use klamm_config::BrokerConfig;
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_server::{Certificates, SaslConfig, connection_limits};
+use klamm_storage::disk::Access;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::reader::LogReader;
+use klamm_storage::scan::{ScanError, Scanner};
 use klamm_storage::{Disk, RealDisk, StorageError};
 use klamm_types::{Clock, SystemClock, TopicPartition};
 
@@ -138,7 +140,7 @@ impl StartReview {
 fn has_old_formats(disk: &Arc<dyn Disk>, folder: &Path) -> Result<bool, StorageError> {
     for segment in LogReader::in_dir(Arc::clone(disk), folder).segments()? {
         let path = folder.join(file_name(segment.base, Suffix::Log));
-        match klamm_storage::inspect::begins_in_old_format(&**disk, &path) {
+        match begins_in_old_format(&**disk, &path) {
             Ok(true) => return Ok(true),
             Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
                 return Err(StorageError::Io { action: "read", path, source });
@@ -147,4 +149,12 @@ fn has_old_formats(disk: &Arc<dyn Disk>, folder: &Path) -> Result<bool, StorageE
         }
     }
     Ok(false)
+}
+
+fn begins_in_old_format(disk: &dyn Disk, path: &Path) -> std::io::Result<bool> {
+    let file = disk.open(path, Access::Read)?;
+    match Scanner::reading(&*file, 0, file.len()?, 0).next() {
+        Err(ScanError::Io(error)) => Err(error),
+        first => Ok(first.ok().flatten().is_some_and(|first| first.header.is_none())),
+    }
 }

@@ -98,7 +98,6 @@ pub struct Cleaning {
     txn_metadata: CleanedTransactionMetadata,
     source: Option<(usize, Arc<dyn DiskFile>)>,
     window: Vec<u8>,
-    spill: Vec<u8>,
     conversion: Conversion,
     /// Retained batches that are not written yet.
     retained: Vec<u8>,
@@ -143,7 +142,6 @@ impl Cleaning {
             aborted: source.aborted,
             source: None,
             window: vec![0; buffer_bytes],
-            spill: Vec::new(),
             conversion: Conversion::default(),
             retained: Vec::new(),
             marks: Vec::new(),
@@ -229,8 +227,7 @@ impl Cleaning {
         while position - at.position < self.buffer_bytes as u64 && !is_full {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
             if scanned.last_offset >= from {
-                let bytes =
-                    scanner.bytes(&scanned, &mut self.spill).map_err(StorageError::io("read", &path))?;
+                let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
                 let indexed = self.conversion.batch(segment.base, &scanned, bytes).and_then(|batch| {
                     self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map)
                 });
@@ -304,14 +301,13 @@ impl Cleaning {
         let file = self.open_source(at.slot)?;
         let path = self.location.file(segment.base, Suffix::Log);
         let mut window = std::mem::take(&mut self.window);
-        let mut spill = std::mem::take(&mut self.spill);
         let mut conversion = std::mem::take(&mut self.conversion);
         let mut scanner = Scanner::new(&*file, at.position, segment.size, &mut window);
         let mut position = at.position;
         let mut split = None;
         while position - at.position < self.buffer_bytes as u64 {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
-            let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
+            let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
             let batch = conversion
                 .batch(segment.base, &scanned, bytes)
                 .map_err(|error| damaged(&path, &scanned, &error))?;
@@ -322,7 +318,8 @@ impl Cleaning {
             self.copy_batch(&batch).map_err(|error| damaged(&path, &scanned, &error))?;
             position = scanned.end();
         }
-        (self.window, self.spill, self.conversion) = (window, spill, conversion);
+        self.window = window;
+        self.conversion = conversion;
         let read = position - at.position;
         self.done.bytes_before += read;
         self.phase = match split {

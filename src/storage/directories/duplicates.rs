@@ -4,15 +4,17 @@
 //! to `…-stray`, which is never deleted automatically.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use bytes::Bytes;
 use klamm_types::{Offset, Uuid};
 use tracing::{error, warn};
 
 use crate::directory::PlannedLog;
-use crate::disk::Disk;
+use crate::disk::{Access, Disk, DiskFile};
 use crate::error::StorageError;
-use crate::inspect::BatchScan;
 use crate::log_files::{Suffix, parse_file_name};
+use crate::scan::{LOOKUP_WINDOW, Scanner};
 
 /// Returns `preferred`, unless `other` is the same log with more records. `topic_id` is the partition's current topic
 /// id.
@@ -99,7 +101,7 @@ impl<'a> Segments<'a> {
     }
 
     fn batches(&self) -> Batches<'_> {
-        Batches { disk: self.disk, files: self.files.iter(), scan: None, batch: Vec::new() }
+        Batches { disk: self.disk, files: self.files.iter(), segment: None, position: 0 }
     }
 }
 
@@ -110,26 +112,28 @@ struct ReadFailed;
 struct Batches<'a> {
     disk: &'a dyn Disk,
     files: std::slice::Iter<'a, (Offset, PathBuf)>,
-    scan: Option<BatchScan>,
-    batch: Vec<u8>,
+    /// The current segment and its length.
+    segment: Option<(Arc<dyn DiskFile>, u64)>,
+    position: u64,
 }
 
 impl Batches<'_> {
     /// The next batch with its base offset.
-    fn next(&mut self) -> Result<Option<(Offset, &[u8])>, ReadFailed> {
+    fn next(&mut self) -> Result<Option<(Offset, Bytes)>, ReadFailed> {
         loop {
-            if let Some(scan) = &mut self.scan {
-                if let Some(batch) = scan.next().map_err(|_| ReadFailed)? {
-                    let offset = batch.frame().map_err(|_| ReadFailed)?.base_offset;
-                    batch.bytes.clone_into(&mut self.batch);
-                    return Ok(Some((offset, &self.batch)));
-                }
-                if scan.bytes_left() > 0 {
-                    return Err(ReadFailed);
+            if let Some((file, length)) = &self.segment {
+                let mut scanner = Scanner::reading(&**file, self.position, *length, LOOKUP_WINDOW);
+                if let Some(batch) = scanner.next().map_err(|_| ReadFailed)? {
+                    scanner.bytes(&batch).map_err(|_| ReadFailed)?;
+                    self.position = batch.end();
+                    return Ok(Some((batch.base_offset, scanner.into_bytes(batch.position..batch.end()))));
                 }
             }
-            let Some((_, file)) = self.files.next() else { return Ok(None) };
-            self.scan = Some(BatchScan::open(self.disk, file, 0, u64::MAX).map_err(|_| ReadFailed)?);
+            let Some((_, path)) = self.files.next() else { return Ok(None) };
+            let file = self.disk.open(path, Access::Read).map_err(|_| ReadFailed)?;
+            let length = file.len().map_err(|_| ReadFailed)?;
+            self.segment = Some((file, length));
+            self.position = 0;
         }
     }
 }

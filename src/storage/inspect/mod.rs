@@ -7,7 +7,6 @@
 mod content;
 mod indexes;
 mod runs;
-mod scan;
 mod transactions;
 mod walk;
 
@@ -17,6 +16,5 @@ pub use indexes::{
     TransactionIndexFile,
 };
 pub use runs::Runs;
-pub use scan::{BatchScan, RawBatch, ScanFault, begins_in_old_format};
 pub use transactions::{TransactionOutcome, TransactionOutcomes};
-pub use walk::{LogWalk, Step, Unreadable, first_intact};
+pub use walk::{LogWalk, RawBatch, Step, Unreadable, first_intact};

@@ -126,7 +126,7 @@ impl TransactionOutcomes {
         base: Option<Offset>,
         has_indexes: bool,
     ) -> io::Result<()> {
-        let mut walk = LogWalk::new(file, 0, u64::MAX)?;
+        let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
         if let Some(base) = base {
             walk = walk.within(base, None);
         }

@@ -119,7 +119,7 @@ impl Log {
         from: Offset,
         to: Offset,
     ) -> Result<(Vec<CompletedTransaction>, Offset), StorageError> {
-        let (mut open, mut ended, mut spill) = (HashMap::new(), Vec::new(), Vec::new());
+        let (mut open, mut ended) = (HashMap::new(), Vec::new());
         let (mut awaited, mut bytes_ahead, mut next) = (0_usize, 0, from);
         for segment in self.segments[self.segment_slot(from)..].chunks(1) {
             visit_batches(&self.location, segment, from..self.log_end_offset, |scanner, batch| {
@@ -133,7 +133,7 @@ impl Log {
                         open.entry(producer).or_insert(offset);
                     } else if let Some(first) = open.remove(&producer) {
                         awaited -= usize::from(first < to);
-                        let marker = BatchRef { header, bytes: scanner.bytes(batch, &mut spill)? };
+                        let marker = BatchRef { header, bytes: scanner.bytes(batch)? };
                         if marker.check_crc().is_ok() {
                             ended.push(CompletedTransaction {
                                 producer,

@@ -19,7 +19,7 @@ use crate::checkpoint::{CLEANER_OFFSET_FILE, LOG_START_OFFSET_FILE, RECOVERY_POI
 use crate::damage::{Damage, DamageKind, has_entries};
 use crate::error::StorageError;
 use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner, next_intact_batch};
+use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner};
 use crate::verify::Compaction;
 
 /// How far to search for an intact batch after invalid bytes at the end of a segment. A batch farther away would have
@@ -243,12 +243,13 @@ impl LogReader {
                     end.next = batch.last_offset.next();
                 }
                 Err(ScanError::Io(error)) => return Err(read(error)),
-                Err(ScanError::Broken { position, why }) => {
+                Err(ScanError::Broken { position, why, .. }) => {
                     // A record that is being written may have a batch in its value.
                     let reach = if self.is_in_use()? { 0 } else { TAIL_SEARCH_BYTES };
-                    let behind = position..segment.bytes.min(position + reach);
-                    match next_intact_batch(&file, behind, end.next, None).map_err(read)? {
-                        Some((position, _)) => scanner.jump(position),
+                    let mut rest =
+                        Scanner::reading(&*file, position, segment.bytes.min(position + reach), SCAN_WINDOW);
+                    match rest.find_intact(position, Some(end.next), None).map_err(read)? {
+                        Some(intact) => scanner.jump(intact.position),
                         None => return Ok(SegmentEnd { torn: Some((position, why)), ..end }),
                     }
                 }

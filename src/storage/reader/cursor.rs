@@ -14,7 +14,7 @@ use super::{CleanupPolicy, LogReader, SegmentFile};
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::log_files::Suffix;
-use crate::scan::{ScannedBatch, next_intact_batch};
+use crate::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
 
 /// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]
@@ -228,12 +228,20 @@ impl LogCursor {
             self.reopen();
             return Ok(true);
         }
-        let intact = file.len().and_then(|len| next_intact_batch(&file, position..len, floor, following));
+        let intact = file.len().and_then(|length| {
+            Scanner::reading(&*file, position, length, SCAN_WINDOW).find_intact(
+                position,
+                Some(floor),
+                following,
+            )
+        });
         let intact = intact.map_err(|error| self.log.read_error(base, error))?;
-        let lost = self.next..intact.map_or(end, |(_, offset)| offset);
+        let lost = self.next..intact.map_or(end, |batch| batch.base_offset);
         self.next = self.next.max(lost.end);
         match (intact, following) {
-            (Some((position, _)), _) => self.at = Some(SegmentPosition { base, file, position, floor }),
+            (Some(ScannedBatch { position, .. }), _) => {
+                self.at = Some(SegmentPosition { base, file, position, floor })
+            }
             (None, Some(following)) => self.enter(following)?,
             (None, None) => self.at = None,
         }

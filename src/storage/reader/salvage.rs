@@ -87,7 +87,7 @@ impl LogReader {
     /// Whether the log was compacted, if this segment tells: a cleaner leaves gaps, and no record without a key.
     fn compaction_in(&self, segment: &SegmentFile) -> Option<bool> {
         let file = self.open(segment.base, Suffix::Log).ok()??;
-        let mut walk = LogWalk::new(file, 0, u64::MAX).ok()?.within(segment.base, None);
+        let mut walk = LogWalk::new(&*file, 0, u64::MAX).ok()?.within(segment.base, None);
         let (mut next, mut is_first, mut follows_gap) = (Some(segment.base), true, false);
         while let Some(step) = walk.next().ok()? {
             let batch = match step {
@@ -149,7 +149,7 @@ impl LogReader {
 /// Advances `end` over the batches of `file`. A damaged batch counts if its header fits the log, so that a cursor
 /// reports its offsets.
 fn check_to_end(file: &Arc<dyn DiskFile>, end: &mut SegmentEnd) -> io::Result<()> {
-    let mut walk = LogWalk::new(Arc::clone(file), 0, end.segment.bytes)?.within(end.segment.base, None);
+    let mut walk = LogWalk::new(&**file, 0, end.segment.bytes)?.within(end.segment.base, None);
     // The end before the latest gap, in case that gap is a corrupt base offset.
     let mut floor = end.segment.base;
     while let Some(step) = walk.next()? {

@@ -5,12 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_record::{BATCH_HEADER_SIZE, BatchFrame, FRAME_SIZE};
+use klamm_record::{BATCH_HEADER_SIZE, BatchFrame};
 use klamm_types::Offset;
 
 use crate::damage::DamageKind;
 use crate::disk::DiskFile;
-use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
+use crate::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 
 #[derive(Debug)]
 pub(super) struct SegmentPosition {
@@ -44,15 +44,6 @@ pub(super) enum ReadResult {
     },
 }
 
-/// Why the scan of a buffer ended.
-enum Stop {
-    /// The next batch needs this many bytes, which are in the file but not in the buffer.
-    Short {
-        needed: usize,
-    },
-    At(ReadResult),
-}
-
 impl SegmentPosition {
     /// `next` is the expected offset, which a misnamed file may still contain.
     pub(super) fn new(base: Offset, file: Arc<dyn DiskFile>, position: u64, next: Offset) -> Self {
@@ -61,103 +52,78 @@ impl SegmentPosition {
 
     /// Skips the batches before the requested offsets, and advances past those that it returns.
     pub(super) fn read(&mut self, request: &ReadRequest) -> io::Result<ReadResult> {
-        let mut size = request.max_bytes.max(LOOKUP_WINDOW);
-        loop {
-            let (start, len) = (self.position, self.file.len()?);
-            let requested = size.min(usize::try_from(len.saturating_sub(start)).unwrap_or(usize::MAX));
-            let mut piece = vec![0; requested];
-            let filled = self.file.read_at(&mut piece, start)?;
-            piece.truncate(filled);
-            let len = if filled < requested { start + filled as u64 } else { len };
-            let (run, stop) = self.walk(&piece, len, request);
-            match stop {
-                _ if !run.is_empty() => {
-                    return Ok(ReadResult::Batches {
-                        bytes: Bytes::from(piece).slice(run),
-                        next: self.floor,
-                    });
-                }
-                Stop::Short { needed } => size = size.max(needed),
-                Stop::At(found) => return Ok(found),
+        let file = Arc::clone(&self.file);
+        let read_bytes = request.max_bytes.max(LOOKUP_WINDOW);
+        let mut scanner = Scanner::reading(&*file, self.position, file.len()?, read_bytes);
+        let first = match self.first_requested(&mut scanner, request.offsets.start) {
+            Ok(Some(first)) if is_after(&first, request.offsets.start) => return Ok(ReadResult::Gap(first)),
+            Ok(Some(first)) => first,
+            Ok(None) => return Ok(ReadResult::End),
+            Err(ScanError::Io(error)) => return Err(error),
+            Err(ScanError::Broken { why, is_truncated, .. }) => {
+                let kind = if is_truncated { DamageKind::Truncated } else { DamageKind::Corrupt };
+                return Ok(ReadResult::BadBytes { kind, why });
             }
+        };
+        self.pass(&first);
+        // Whatever ends the run is found again by the next read.
+        while let Some(batch) = self.next_buffered(&scanner, request) {
+            self.pass(&batch);
         }
+        Ok(ReadResult::Batches { bytes: scanner.into_bytes(first.position..self.position), next: self.floor })
     }
 
-    /// Scans `piece`, read at the current position of a file of `len` bytes. Returns the range of the requested batches
-    /// in it.
-    fn walk(&mut self, piece: &[u8], len: u64, request: &ReadRequest) -> (Range<usize>, Stop) {
-        let (mut run, mut next) = (0..0, request.offsets.start);
-        loop {
-            let rest = &piece[run.end..];
-            let batch = match self.batch_in(rest, len) {
-                Ok(batch) => batch,
-                Err(stop) => return (run, stop),
-            };
-            let size = batch.size as usize;
-            if batch.last_offset < next {
-                run = run.end + size..run.end + size;
-            } else {
-                // A compressed message set from before Kafka 0.11 has the offset of its last message.
-                let is_gap = batch.header.is_some() && batch.base_offset > next;
-                let is_confirmed =
-                    || base_offset_in(&rest[size..]).is_some_and(|after| after > batch.last_offset);
-                if is_gap && (run.is_empty() || !request.skips_gaps || !is_confirmed()) {
-                    return (run, Stop::At(ReadResult::Gap(batch)));
-                }
-                if !run.is_empty() && batch.base_offset >= request.offsets.end {
-                    return (run, Stop::At(ReadResult::End));
-                }
-                if let Err(why) = batch.check_crc(&rest[..size]) {
-                    return (run, corrupt(why));
-                }
-                (run.end, next) = (run.end + size, batch.last_offset.next());
-            }
-            (self.position, self.floor) = (batch.end(), batch.last_offset.next());
-        }
+    fn pass(&mut self, batch: &ScannedBatch) {
+        self.position = batch.end();
+        self.floor = batch.last_offset.next();
     }
 
-    /// Parses the batch at the current position, which `rest` starts with.
-    fn batch_in(&self, rest: &[u8], len: u64) -> Result<ScannedBatch, Stop> {
-        let left = len.saturating_sub(self.position);
-        if left == 0 {
-            return Err(Stop::At(ReadResult::End));
-        }
-        if rest.len() < BATCH_HEADER_SIZE && (rest.len() as u64) < left {
-            return Err(Stop::Short { needed: BATCH_HEADER_SIZE });
-        }
-        let batch = ScannedBatch::parse(rest, self.position, left).map_err(|why| {
-            let is_cut =
-                rest.len() < FRAME_SIZE || BatchFrame::parse(rest).is_ok_and(|it| it.size() as u64 > left);
-            if is_cut {
-                Stop::At(ReadResult::BadBytes { kind: DamageKind::Truncated, why })
-            } else {
-                corrupt(why)
+    /// Advances to the first batch that ends at or after `offset`. Unless a gap precedes it, it is checked and buffered.
+    fn first_requested(
+        &mut self,
+        scanner: &mut Scanner<'_>,
+        offset: Offset,
+    ) -> Result<Option<ScannedBatch>, ScanError> {
+        while let Some(batch) = scanner.next()? {
+            if batch.base_offset < self.floor {
+                let why = format!("the batch's base offset {} is below {}", batch.base_offset, self.floor);
+                return Err(ScanError::invalid(batch.position, why));
             }
-        })?;
-        if batch.base_offset < self.floor {
-            return Err(corrupt(format!(
-                "the batch's base offset {} is below {}",
-                batch.base_offset, self.floor
-            )));
+            if batch.last_offset < offset {
+                self.pass(&batch);
+                continue;
+            }
+            if !is_after(&batch, offset) {
+                scanner.check_crc(&batch)?;
+                scanner.bytes(&batch)?;
+            }
+            return Ok(Some(batch));
         }
-        if (rest.len() as u64) < batch.size {
-            return Err(Stop::Short { needed: batch.size as usize });
-        }
-        Ok(batch)
+        Ok(None)
+    }
+
+    /// The batch at the current position, if it has been read, is intact and continues the run.
+    fn next_buffered(&self, scanner: &Scanner<'_>, request: &ReadRequest) -> Option<ScannedBatch> {
+        let buffered = scanner.buffered_from(self.position);
+        let (batch, bytes) = ScannedBatch::all_in(buffered).next()?;
+        // No checksum covers a base offset, so only the next batch can confirm a gap.
+        let is_confirmed = || {
+            BatchFrame::parse(&buffered[bytes.len()..]).is_ok_and(|next| next.base_offset > batch.last_offset)
+        };
+        let continues = (self.floor..request.offsets.end).contains(&batch.base_offset)
+            && (!is_after(&batch, self.floor) || (request.skips_gaps && is_confirmed()))
+            && batch.check_crc(bytes).is_ok();
+        continues.then_some(ScannedBatch { position: self.position, ..batch })
     }
 
     /// Returns `None` if no batch starts at `position`.
     pub(super) fn base_offset_at(&self, position: u64) -> io::Result<Option<Offset>> {
-        let mut frame = [0; FRAME_SIZE];
-        let filled = self.file.read_at(&mut frame, position)?;
-        Ok(base_offset_in(&frame[..filled]))
+        Scanner::new(&*self.file, position, u64::MAX, &mut [0; BATCH_HEADER_SIZE]).next_base_offset()
     }
 }
 
-fn base_offset_in(bytes: &[u8]) -> Option<Offset> {
-    BatchFrame::parse(bytes).ok().map(|frame| frame.base_offset)
-}
-
-fn corrupt(why: String) -> Stop {
-    Stop::At(ReadResult::BadBytes { kind: DamageKind::Corrupt, why })
+/// Whether a gap separates `offset` from the batch. A compressed message set from before Kafka 0.11 has the offset of
+/// its last message, so it shows none.
+fn is_after(batch: &ScannedBatch, offset: Offset) -> bool {
+    batch.header.is_some() && batch.base_offset > offset
 }

@@ -137,14 +137,14 @@ fn correct_names(location: &LogLocation, files: &mut Files) -> Result<(), Storag
 /// The base offset of a file's first batch, if that batch is intact.
 fn first_offset(location: &LogLocation, path: &Path) -> io::Result<Option<Offset>> {
     let file = location.disk.open(path, Access::Read)?;
-    let (mut window, mut spill) = ([0; LOOKUP_WINDOW], Vec::new());
+    let mut window = [0; LOOKUP_WINDOW];
     let mut scanner = Scanner::new(&*file, 0, file.len()?, &mut window);
     let Some(first) = scanner.next().ok().flatten().filter(|first| first.header.is_some()) else {
         return Ok(None);
     };
     // The CRC does not cover the base offset, so the next batch must confirm it.
     let is_followed = scanner.next_base_offset()?.is_none_or(|next| next == first.last_offset.next());
-    let is_intact = first.check_crc(scanner.bytes(&first, &mut spill)?).is_ok();
+    let is_intact = first.check_crc(scanner.bytes(&first)?).is_ok();
     Ok((is_followed && is_intact).then_some(first.base_offset))
 }
 

@@ -508,11 +508,10 @@ pub(super) fn replay_producers(
     producers: &mut ProducerStateManager,
 ) -> Result<(), StorageError> {
     let from = producers.end_offset().max(start);
-    let mut spill = Vec::new();
     visit_batches(location, segments, from..end, |scanner, scanned| {
         let Some(header) = scanned.header.filter(|header| header.has_producer()) else { return Ok(true) };
         let marker = if header.is_control() {
-            let bytes = scanner.bytes(scanned, &mut spill)?;
+            let bytes = scanner.bytes(scanned)?;
             Marker::read(&BatchRef { header, bytes })
         } else {
             None

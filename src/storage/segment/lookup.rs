@@ -52,13 +52,12 @@ impl Segment {
         let path = location.file(self.base, Suffix::Log);
         let position = self.confirmed_position(location, from)?;
         let mut window = vec![0; LOOKUP_WINDOW];
-        let mut spill = Vec::new();
         let mut scanner = self.scan(location, position, &mut window)?;
         while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
             if scanned.last_offset < from || !may_hold(&scanned) {
                 continue;
             }
-            let bytes = scanner.bytes(&scanned, &mut spill).map_err(StorageError::io("read", &path))?;
+            let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
             if let Some(found) = record_in(bytes, &scanned, &matches) {
                 return Ok(Some(found));
             }

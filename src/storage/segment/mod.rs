@@ -26,7 +26,7 @@ use super::disk::{Access, DiskFile, Region};
 use super::error::StorageError;
 use super::log_files::{LogLocation, Suffix};
 use super::offset_index::OffsetIndex;
-use super::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner, next_intact_batch};
+use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use super::time_index::{TimeEntry, TimeIndex};
 use super::transaction_index::{AbortedTransaction, TransactionIndex};
 
@@ -424,8 +424,10 @@ impl Segment {
         bad: u64,
         floor: Offset,
     ) -> Result<Option<(u64, Offset)>, StorageError> {
-        next_intact_batch(self.log_file(location)?, bad..self.size, floor, None)
-            .map_err(|error| self.read_error(location, error))
+        let mut scanner = Scanner::reading(&**self.log_file(location)?, bad, self.size, SCAN_WINDOW);
+        let intact = scanner.find_intact(bad, Some(floor), None);
+        let intact = intact.map_err(|error| self.read_error(location, error))?;
+        Ok(intact.map(|batch| (batch.position, batch.base_offset)))
     }
 
     fn read_error(&self, location: &LogLocation, error: std::io::Error) -> StorageError {

@@ -211,7 +211,7 @@ impl Segment {
         let read = |error| self.read_error(location, error);
         // Most logs are small, and zeroing a large buffer would cost more than reading them.
         let window = usize::try_from(self.size).unwrap_or(SCAN_WINDOW).clamp(LOOKUP_WINDOW, SCAN_WINDOW);
-        let (mut window, mut spill) = (vec![0; window], Vec::new());
+        let mut window = vec![0; window];
         let mut scanner = self.scan(location, rebuilt.position, &mut window)?;
         loop {
             let found = match scanner.next() {
@@ -225,7 +225,7 @@ impl Segment {
             if scanned.base_offset < expected || !self.can_hold(scanned.last_offset) {
                 return Ok(Some(format!("offset {} is below {expected}", scanned.base_offset)));
             }
-            let bytes = scanner.bytes(&scanned, &mut spill).map_err(read)?;
+            let bytes = scanner.bytes(&scanned).map_err(read)?;
             let accepted = scanned.check_crc(bytes).and_then(|()| match scanned.header {
                 Some(header) => accept(&BatchRef { header, bytes }),
                 None => Ok(None),

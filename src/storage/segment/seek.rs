@@ -58,7 +58,7 @@ fn seek_from_entry(
 ) -> Result<Option<ScannedBatch>, ScanError> {
     match scanner.next()? {
         first if position > 0 && first.is_none_or(|first| first.base_offset > offset) => {
-            Err(ScanError::Broken { position, why: "the index points past the offset".to_owned() })
+            Err(ScanError::invalid(position, "the index points past the offset"))
         }
         Some(first) if first.last_offset < offset => scanner.seek(offset),
         first => Ok(first),
@@ -96,7 +96,7 @@ impl Segment {
             let (position, why) = match scanner.seek(offset) {
                 Ok(found) => return Ok(found),
                 Err(ScanError::Io(error)) => return Err(self.read_error(location, error)),
-                Err(ScanError::Broken { position, why }) => (position, why),
+                Err(ScanError::Broken { position, why, .. }) => (position, why),
             };
             match self.next_intact_batch(location, position, self.base)? {
                 Some((intact, base_offset)) if base_offset <= offset => scanner.jump(intact),

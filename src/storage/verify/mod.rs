@@ -29,11 +29,9 @@ mod producers;
 mod quorum;
 mod regular;
 mod repair;
-mod resync;
 mod text;
 mod transactions;
 mod unit;
-mod window;
 
 pub use compaction::Compaction;
 pub use context::State;
@@ -47,5 +45,4 @@ pub use log::{LogCheck, LogOutcome};
 pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{RepairAction, repair_checkpoints, repair_directory_files, repair_partition};
-pub(crate) use resync::next_intact;
 pub use unit::{Counts, ScanBuffers};

@@ -3,19 +3,16 @@
 use std::io;
 use std::path::Path;
 
-use klamm_record::{
-    BATCH_HEADER_SIZE, BatchHeader, BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch,
-    check_stored,
-};
+use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, check_records};
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::Value;
 
 use super::context::{Context, State};
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{KnownMetadata, KnownQuorum, read_bounded};
-use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::METADATA_TOPIC;
 use crate::disk::{Access, Disk};
+use crate::scan::{SCAN_WINDOW, ScanError, Scanner};
 
 pub(super) const STATE_FILE: &str = "quorum-state";
 
@@ -223,19 +220,15 @@ fn snapshot_fault(disk: &dyn Disk, path: &Path, epoch: i32) -> io::Result<Option
         Err(error) => return Err(error),
     };
     let end = file.len()?;
-    let mut buffer = Buffer::default();
-    let mut window = Window::new(file, &mut buffer, end);
+    let mut scanner = Scanner::reading(&*file, 0, end, SCAN_WINDOW);
     let mut check =
         SnapshotCheck { epoch: LeaderEpoch(epoch), next: Offset::ZERO, last: None, scratch: Scratch::new() };
-    let mut position = 0;
-    while position < end {
-        match check.batch(&mut window, position)? {
-            Ok(size) => position += size,
-            Err((offset, what)) => {
-                // A snapshot is renamed into place when complete, so a crash cannot tear it.
-                let finding = Finding::damage(path, what, Remedy::Nothing).at(position);
-                return Ok(Some(offset.map_or(finding.clone(), |offset| finding.of(offset))));
-            }
+    match check.all(&mut scanner) {
+        Ok(()) => {}
+        Err(ScanError::Io(error)) => return Err(error),
+        // A snapshot is renamed into place when complete, so a crash cannot tear it.
+        Err(ScanError::Broken { position, why, .. }) => {
+            return Ok(Some(Finding::damage(path, why, Remedy::Nothing).at(position).of(check.next)));
         }
     }
     let is_whole = check.last == Some(ControlType::SnapshotFooter);
@@ -251,26 +244,18 @@ struct SnapshotCheck {
     scratch: Scratch,
 }
 
-type Fault = (Option<Offset>, String);
-
 impl SnapshotCheck {
-    fn batch(&mut self, window: &mut Window<'_>, position: u64) -> io::Result<Result<u64, Fault>> {
-        let header = match BatchHeader::parse(window.bytes(position, BATCH_HEADER_SIZE)?) {
-            Ok(header) => header,
-            Err(error) => return Ok(Err((None, error.to_string()))),
-        };
-        let left = window.end() - position;
-        if header.size() as u64 > left || header.size() > TRUSTED_SIZE_MAX * 16 {
-            let what = format!("the batch has {} bytes, only {left} are left", header.size());
-            return Ok(Err((None, what)));
+    fn all(&mut self, scanner: &mut Scanner<'_>) -> Result<(), ScanError> {
+        while let Some(batch) = scanner.next()? {
+            scanner.check_crc(&batch)?;
+            self.check(scanner.bytes(&batch)?).map_err(|why| ScanError::invalid(batch.position, why))?;
         }
-        let bytes = window.bytes(position, header.size())?;
-        Ok(self.check(bytes).map(|()| bytes.len() as u64).map_err(|what| (Some(header.base_offset), what)))
+        Ok(())
     }
 
     fn check(&mut self, bytes: &[u8]) -> Result<(), String> {
         let batch = BatchRef::first(bytes).map_err(|error| error.to_string())?;
-        check_stored(&batch, &DecompressionLimits::default(), &mut self.scratch)
+        check_records(&batch, &DecompressionLimits::default(), &mut self.scratch)
             .map_err(|fault| fault.to_string())?;
         let header = &batch.header;
         if header.base_offset != self.next {

@@ -5,11 +5,9 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use klamm_record::{
-    BATCH_HEADER_SIZE, BatchFrame, BatchHeader, BatchRef, DecompressionLimits, FRAME_SIZE, LegacyMessage,
-    MAGIC, Scratch, StoredFault, check_records, check_stored,
+    BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredFault, check_records,
 };
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -19,15 +17,16 @@ use super::finding::{Finding, Findings, Remedy};
 use super::index_check::{IndexCheck, IndexReport};
 use super::order::{Misplaced, Order};
 use super::producers::{Event, ProducerEvents};
-use super::resync::find_intact;
-use super::window::{Buffer, TRUSTED_SIZE_MAX, Window};
 use crate::disk::{Access, DiskFile};
 use crate::log_files::Suffix;
+use crate::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
 
 /// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
 const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };
 /// Messages from before Kafka 0.11 are decompressed in one piece.
 const LEGACY_LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 64 << 20, ratio: 100 };
+/// Small enough to stay in a core's cache between the copy, the checksum and the record checks.
+const WINDOW_BYTES: usize = 128 << 10;
 /// Progress is reported about once per this many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
 
@@ -62,7 +61,7 @@ impl Unit {
 /// Buffers that a thread reuses across units.
 #[derive(Debug, Default)]
 pub struct ScanBuffers {
-    buffer: Buffer,
+    window: Vec<u8>,
     scratch: Scratch,
 }
 
@@ -158,21 +157,15 @@ pub(super) fn read_unit(
         }
         Err(error) => return Err(error),
     };
-    Reader::new(context, unit, path, file, buffers)?.run(progress)
-}
-
-enum ScanResult {
-    /// A checked batch.
-    Batch { size: u64 },
-    /// Invalid bytes, and the error.
-    Bad(String),
+    Reader::new(context, unit, path, &*file, buffers)?.run(progress)
 }
 
 struct Reader<'a> {
     context: &'a Context,
     unit: &'a Unit,
     path: PathBuf,
-    window: Window<'a>,
+    file: &'a dyn DiskFile,
+    scanner: Scanner<'a>,
     scratch: &'a mut Scratch,
     order: Order,
     index_check: IndexCheck,
@@ -187,13 +180,14 @@ impl<'a> Reader<'a> {
         context: &'a Context,
         unit: &'a Unit,
         path: PathBuf,
-        file: Arc<dyn DiskFile>,
+        file: &'a dyn DiskFile,
         buffers: &'a mut ScanBuffers,
     ) -> io::Result<Self> {
-        let ScanBuffers { buffer, scratch } = buffers;
+        let ScanBuffers { window, scratch } = buffers;
+        window.resize(WINDOW_BYTES, 0);
         let base = context.segments[unit.slot].base;
-        let mut window = Window::new(file, buffer, unit.file_end);
-        let expected = expected_at(base, unit, &mut window)?;
+        let mut scanner = Scanner::new(file, unit.start, unit.file_end, window);
+        let expected = expected_at(base, unit, &mut scanner)?;
         let mut index_check = IndexCheck::open(context, unit)?;
         if unit.skips_entries {
             index_check.skip(unit.start, Some(expected))?;
@@ -206,7 +200,8 @@ impl<'a> Reader<'a> {
             context,
             unit,
             path,
-            window,
+            file,
+            scanner,
             scratch,
             order,
             index_check,
@@ -218,13 +213,16 @@ impl<'a> Reader<'a> {
 }
 
 /// The expected base offset of the unit's first batch.
-fn expected_at(base: Offset, unit: &Unit, window: &mut Window<'_>) -> io::Result<Offset> {
+fn expected_at(base: Offset, unit: &Unit, scanner: &mut Scanner<'_>) -> io::Result<Offset> {
     if let Some(due) = unit.due {
         return Ok(due);
     }
     let Some(last) = unit.first_last_offset else { return Ok(base) };
-    let header = BatchHeader::parse(window.bytes(unit.start, BATCH_HEADER_SIZE)?);
-    Ok(header.map_or(last, |header| last + -i64::from(header.last_offset_delta)))
+    match scanner.peek() {
+        Ok(Some(batch)) => Ok(last + -(batch.last_offset - batch.base_offset)),
+        Ok(None) | Err(ScanError::Broken { .. }) => Ok(last),
+        Err(ScanError::Io(error)) => Err(error),
+    }
 }
 
 impl Reader<'_> {
@@ -232,9 +230,10 @@ impl Reader<'_> {
         let mut position = self.unit.start;
         let mut reported = position;
         while position < self.unit.end {
-            position = match self.scan_at(position)? {
-                ScanResult::Batch { size } => position + size,
-                ScanResult::Bad(why) => self.skip_bad(position, &why)?,
+            position = match self.check_at(position) {
+                Ok(end) => end,
+                Err(ScanError::Broken { why, .. }) => self.skip_bad(position, &why)?,
+                Err(ScanError::Io(error)) => return Err(error),
             };
             if position - reported >= PROGRESS_BYTES {
                 progress(position - reported);
@@ -245,45 +244,20 @@ impl Reader<'_> {
         self.finish(position)
     }
 
-    /// Checks the bytes at `position`, and records them if they are a batch.
-    fn scan_at(&mut self, position: u64) -> io::Result<ScanResult> {
-        let left = self.window.end() - position;
-        let head = self.window.bytes(position, BATCH_HEADER_SIZE)?;
-        if head.len() < FRAME_SIZE {
-            return Ok(ScanResult::Bad(format!("{} bytes are too few for a batch", head.len())));
+    /// Checks and records the batch at `position`. Returns the position after it.
+    fn check_at(&mut self, position: u64) -> Result<u64, ScanError> {
+        self.scanner.jump(position);
+        let Some(scanned) = self.scanner.peek()? else { return Ok(self.unit.end) };
+        match scanned.header {
+            Some(header) => self.batch(&scanned, &header)?,
+            None => self.legacy(&scanned)?,
         }
-        let frame = match BatchFrame::parse(head) {
-            Ok(frame) => frame,
-            Err(error) => return Ok(ScanResult::Bad(error.to_string())),
-        };
-        let size = frame.size();
-        if size as u64 > left {
-            return Ok(ScanResult::Bad(format!("the batch has {size} bytes, only {left} are left")));
-        }
-        if size > TRUSTED_SIZE_MAX
-            && let Some(why) = self.check_large_batch(position, size)?
-        {
-            return Ok(ScanResult::Bad(why));
-        }
-        let fault =
-            if frame.magic == MAGIC { self.batch(position, size)? } else { self.legacy(position, size)? };
-        Ok(fault.map_or(ScanResult::Batch { size: size as u64 }, ScanResult::Bad))
+        Ok(scanned.end())
     }
 
-    /// Verifies the CRC of a large batch in chunks, so that a corrupt length cannot cause a huge allocation.
-    fn check_large_batch(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
-        let Ok(header) = BatchHeader::parse(self.window.bytes(position, BATCH_HEADER_SIZE)?) else {
-            return Ok(Some(format!("a message of {size} bytes")));
-        };
-        // Everything from the attributes on.
-        let computed = self.window.crc(position + 21, size as u64 - 21)?;
-        let fits = computed == Some(header.crc);
-        Ok((!fits).then(|| format!("CRC-32C mismatch in a batch of {size} bytes")))
-    }
-
-    fn batch(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
+    fn batch(&mut self, scanned: &ScannedBatch, header: &BatchHeader) -> Result<(), ScanError> {
         let Self {
-            window,
+            scanner,
             scratch,
             report,
             index_check,
@@ -294,21 +268,13 @@ impl Reader<'_> {
             path,
             ..
         } = self;
-        let bytes = window.bytes(position, size)?;
-        let batch = match BatchRef::first(bytes) {
-            Ok(batch) => batch,
-            Err(error) => return Ok(Some(error.to_string())),
-        };
-        let checked = if size > TRUSTED_SIZE_MAX {
-            check_records(&batch, &LIMITS, scratch)
-        } else {
-            check_stored(&batch, &LIMITS, scratch)
-        };
-        let header = &batch.header;
-        let broken = match checked {
+        let position = scanned.position;
+        scanner.check_crc(scanned)?;
+        let batch = BatchRef { header: *header, bytes: scanner.bytes(scanned)? };
+        let broken = match check_records(&batch, &LIMITS, scratch) {
             Ok(()) => None,
             Err(fault) if fault.is_of_records() => Some(fault),
-            Err(fault) => return Ok(Some(fault.to_string())),
+            Err(fault) => return Err(ScanError::invalid(position, fault)),
         };
         while let Some(snapshot) = snapshots.first().filter(|snapshot| **snapshot <= header.base_offset) {
             producer_events.snapshot(*snapshot);
@@ -330,21 +296,22 @@ impl Reader<'_> {
             report.findings.push(finding.at(position).of(header.base_offset));
         }
         self.misplaced(verdict);
-        Ok(None)
+        Ok(())
     }
 
-    fn legacy(&mut self, position: u64, size: usize) -> io::Result<Option<String>> {
-        let Self { window, scratch, report, index_check, order, .. } = self;
-        let bytes = window.bytes(position, size)?;
-        let message = match LegacyMessage::first(bytes) {
-            Ok(message) if message.is_valid() => message,
-            Ok(_) => return Ok(Some("CRC-32 mismatch".to_owned())),
-            Err(error) => return Ok(Some(error.to_string())),
-        };
-        let mut records = 0;
-        if let Err(error) = message.for_each(&LEGACY_LIMITS, scratch, |_| records += 1) {
-            return Ok(Some(error.to_string()));
+    fn legacy(&mut self, scanned: &ScannedBatch) -> Result<(), ScanError> {
+        let Self { scanner, scratch, report, index_check, order, .. } = self;
+        let ScannedBatch { position, size, .. } = *scanned;
+        if size > TRUSTED_SIZE_MAX {
+            return Err(ScanError::invalid(position, format_args!("a message of {size} bytes")));
         }
+        let invalid = |error| ScanError::invalid(position, error);
+        let message = LegacyMessage::first(scanner.bytes(scanned)?).map_err(invalid)?;
+        if !message.is_valid() {
+            return Err(ScanError::invalid(position, "CRC-32 mismatch"));
+        }
+        let mut records = 0;
+        message.for_each(&LEGACY_LIMITS, scratch, |_| records += 1).map_err(invalid)?;
         // A compressed message set has the offset of its last message. Its first offset is inside the compressed data.
         let base = if message.offset >= order.next() { order.next() } else { message.offset };
         let verdict = order.batch(position, base, message.offset);
@@ -353,17 +320,17 @@ impl Reader<'_> {
         report.max_timestamp_ms = report.max_timestamp_ms.max(message.timestamp_ms);
         index_check.batch(position, base, message.offset, message.timestamp_ms, None)?;
         self.misplaced(verdict);
-        Ok(None)
+        Ok(())
     }
 
     /// Reports the invalid bytes at `position`, and skips to the next intact batch or the end of the file.
     fn skip_bad(&mut self, position: u64, why: &str) -> io::Result<u64> {
         let first = self.order.next();
         let limit = self.context.next_base(self.unit.slot);
-        let file_end = self.window.end();
+        let file_end = self.scanner.end();
         self.report.is_damaged = true;
-        let (end, resumes) = match find_intact(&mut self.window, position, Some(first), limit)? {
-            Some((end, base)) => (end, Some(base)),
+        let (end, resumes) = match self.scanner.find_intact(position, Some(first), limit)? {
+            Some(intact) => (intact.position, Some(intact.base_offset)),
             None => (file_end, limit),
         };
         let verdict = resumes.and_then(|base| self.order.skip_to(base));
@@ -392,7 +359,7 @@ impl Reader<'_> {
     /// Whether a broker has appended since the units were planned, so that a partial batch at the end is complete by
     /// now.
     fn is_being_written(&self) -> io::Result<bool> {
-        Ok(self.context.state == State::Running && self.window.file_len()? > self.window.end())
+        Ok(self.context.state == State::Running && self.file.len()? > self.scanner.end())
     }
 
     fn misplaced(&mut self, verdict: Option<(u64, Misplaced)>) {
@@ -421,11 +388,11 @@ impl Reader<'_> {
     }
 
     fn finish(mut self, position: u64) -> io::Result<UnitReport> {
-        let is_at_end = position >= self.window.end();
+        let is_at_end = position >= self.scanner.end();
         let following = match (is_at_end, self.context.next_base(self.unit.slot)) {
             (false, _) => {
-                let head = self.window.bytes(position, BATCH_HEADER_SIZE)?;
-                BatchFrame::parse(head).ok().map(|frame| frame.base_offset)
+                self.scanner.jump(position);
+                self.scanner.next_base_offset()?
             }
             (true, Some(next)) => Some(next),
             (true, None) if self.context.state == State::Clean => self.context.recovery_point,

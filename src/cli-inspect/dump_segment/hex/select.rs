@@ -85,7 +85,8 @@ fn find_in(
     wanted: Wanted,
     limit: Option<Offset>,
 ) -> io::Result<Option<Chosen>> {
-    let mut walk = LogWalk::new(target.open(disk)?, 0, u64::MAX)?;
+    let file = target.open(disk)?;
+    let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
     if let Some(base) = target.segment() {
         walk = walk.within(base, limit);
     }
