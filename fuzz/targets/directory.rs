@@ -10,7 +10,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_inspect::dump_segment::dump_all;
 use klamm_cli_inspect::verify::{Pass, repair};
 use klamm_storage::Disk;
-use klamm_storage::reader::{DirectoryReader, LogReader};
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::Offset;
 use libfuzzer_sys::fuzz_target;

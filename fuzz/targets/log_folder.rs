@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_record::{BatchRef, FRAME_SIZE};
-use klamm_storage::reader::DirKind;
-use klamm_storage::verify::{LogCheck, ScanBuffers};
+use klamm_storage::DirKind;
+use klamm_log_reader::verify::{LogCheck, ScanBuffers};
 use klamm_storage::{Disk, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{Offset, TopicPartition};

@@ -6,8 +6,8 @@ use std::ops::Range;
 
 use anyhow::Context as _;
 use klamm_cli_base::backup::Topic;
+use klamm_log_reader::LogReader;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
-use klamm_storage::reader::LogReader;
 use klamm_storage::{DamageKind, Disk, StorageError};
 use klamm_types::{Offset, TopicPartition};
 

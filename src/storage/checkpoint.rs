@@ -47,7 +47,7 @@ fn wrong(line: usize, why: impl Into<String>) -> CheckpointError {
 }
 
 /// Quotes a line for an error message, shortened if it is long.
-pub(crate) fn shown(line: &str) -> String {
+pub fn shown(line: &str) -> String {
     const CHARS_MAX: usize = 60;
     match line.char_indices().nth(CHARS_MAX) {
         None => format!("{line:?}"),

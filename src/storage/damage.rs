@@ -93,7 +93,7 @@ impl From<Damage> for StorageError {
 }
 
 /// Whether the time index at `path` shows that its segment had records. Preallocated space is zeros.
-pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
+pub fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
     let mut timestamp = [0; 8];
     let read = disk.open(path, Access::Read).and_then(|file| file.read_at(&mut timestamp, 0));
     read.is_ok() && i64::from_be_bytes(timestamp) > 0

@@ -61,7 +61,7 @@ pub fn disk_full_hint(error: &io::Error) -> &'static str {
 
 impl StorageError {
     /// Wraps an I/O error. One that carries [`DirectoryOffline`] becomes `Offline`.
-    pub(super) fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| match source.get_ref().and_then(|inner| inner.downcast_ref::<DirectoryOffline>()) {
             Some(offline) => Self::Offline(offline.clone()),
@@ -69,7 +69,7 @@ impl StorageError {
         }
     }
 
-    pub(super) fn corrupt(path: &Path, why: impl Into<String>) -> Self {
+    pub fn corrupt(path: &Path, why: impl Into<String>) -> Self {
         Self::Corrupt { path: path.to_owned(), why: why.into() }
     }
 }

@@ -4,7 +4,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 /// Empty batches for `first` to `last`, one per leader epoch, in the form that the cleaner leaves.
-pub(crate) fn fillers(
+pub fn fillers(
     first: Offset,
     last: Offset,
     epochs: &[(LeaderEpoch, Offset)],

@@ -7,18 +7,18 @@ use std::path::{Path, PathBuf};
 
 use super::disk::{Access, Disk, DiskFile};
 
-pub(crate) const KEPT_SUFFIX: &str = ".kept";
+pub const KEPT_SUFFIX: &str = ".kept";
 const PIECE_BYTES: u64 = 1 << 20;
 
 /// Appends `suffix` to the file name.
-pub(crate) fn suffixed(path: &Path, suffix: &str) -> PathBuf {
+pub fn suffixed(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
 }
 
 /// Durably copies a range of the file at `path` into a `.kept` file.
-pub(crate) fn save_range(
+pub fn save_range(
     disk: &dyn Disk,
     file: &dyn DiskFile,
     path: &Path,
@@ -33,7 +33,7 @@ pub(crate) fn save_range(
 }
 
 /// Returns the new path, or `None` if the file is missing.
-pub(crate) fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
+pub fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf>> {
     if disk.stat(path)?.is_none() {
         return Ok(None);
     }

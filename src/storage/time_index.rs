@@ -20,9 +20,9 @@ pub(super) const ENTRY_SIZE: usize = 12;
 
 /// A timestamp, and the last offset of its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct TimeEntry {
-    pub(super) timestamp_ms: i64,
-    pub(super) offset: Offset,
+pub struct TimeEntry {
+    pub timestamp_ms: i64,
+    pub offset: Offset,
 }
 
 #[derive(Debug)]

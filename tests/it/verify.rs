@@ -11,8 +11,8 @@ use std::process::Command;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::{Checked, Pass};
+use klamm_log_reader::verify::{Finding, Severity};
 use klamm_record::BatchRef;
-use klamm_storage::verify::{Finding, Severity};
 
 use crate::harness::{TestBroker, batch_at as batch_at_time, idempotent, now_ms};
 use crate::random::Random;

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use anyhow::bail;
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::reader::{DirectoryReader, LogReader, PartitionDir};
-use klamm_storage::{Damage, DamageKind, RealDisk};
+use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk};
 use klamm_types::{Offset, TopicName, TopicPartition, plural};
 
 use super::Directory;

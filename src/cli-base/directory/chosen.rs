@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use klamm_log_reader::{LogReader, LoneSegment};
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_storage::reader::{LogReader, LoneSegment};
 use klamm_storage::{Damage, RealDisk, StorageError};
 use klamm_types::{Offset, TopicPartition};
 

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use anyhow::Context as _;
+use klamm_log_reader::LogReader;
 use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
 use klamm_metadata::{Image, Replay};
 use klamm_record::Batch;
 use klamm_storage::Disk;
 use klamm_storage::disk::read_small;
-use klamm_storage::reader::LogReader;
 use klamm_types::Offset;
 
 const METADATA_READ_BYTES: usize = 1 << 20;

@@ -28,11 +28,13 @@ use anyhow::{Context, bail};
 pub use checks::{reject_partition_directory, require_log_directory};
 pub use findings::{Finding, Severity, with_findings};
 use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
 use klamm_record::{BatchError, BatchHeader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
-use klamm_storage::reader::{CleanupPolicy, DirKind, DirectoryReader, LogReader, PartitionDir};
-use klamm_storage::{Damage, DamageKind, Disk, METADATA_TOPIC, RealDisk, StorageError};
+use klamm_storage::{
+    Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, RealDisk, StorageError,
+};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicName, TopicPartition};
 pub use lag::unread;
 pub use metadata::read_image;

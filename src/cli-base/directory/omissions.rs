@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
+use klamm_log_reader::inspect::{Runs, TransactionOutcome};
 use klamm_record::BatchHeader;
-use klamm_storage::inspect::{Runs, TransactionOutcome};
 use klamm_types::{Offset, ProducerId, plural};
 
 use super::transactions::TxnOutcome;

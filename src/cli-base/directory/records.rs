@@ -6,8 +6,8 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, up_convert};
+use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{BatchHeader, batches};
-use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 

@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::{Context as _, bail};
+use klamm_log_reader::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
+use klamm_log_reader::{LogReader, LoneSegment};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
-use klamm_storage::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
-use klamm_storage::reader::{DirKind, LogReader, LoneSegment, PartitionDir};
-use klamm_storage::{Damage, DamageKind, Disk as _, RealDisk, StorageError};
+use klamm_storage::{Damage, DamageKind, DirKind, Disk as _, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;

@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::path::Path;
 
 use klamm_client::up_convert;
+use klamm_log_reader::LogReader;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, batches};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
-use klamm_storage::reader::LogReader;
 use klamm_storage::{StorageError, producer_snapshot};
 use klamm_types::{Offset, ProducerId, TopicPartition};
 

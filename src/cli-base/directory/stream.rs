@@ -6,8 +6,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_log_reader::inspect::first_intact;
 use klamm_storage::disk::{Access, Disk, DiskFile};
-use klamm_storage::inspect::first_intact;
 use klamm_types::random;
 
 /// A pipe without a batch in this many bytes is rejected, since it may never end.

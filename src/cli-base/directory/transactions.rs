@@ -3,8 +3,8 @@
 use std::collections::{HashMap, VecDeque};
 
 use klamm_client::up_convert;
+use klamm_log_reader::LogReader;
 use klamm_record::{BatchHeader, batches};
-use klamm_storage::reader::LogReader;
 use klamm_storage::{DamageKind, StorageError};
 use klamm_types::{Offset, ProducerId};
 

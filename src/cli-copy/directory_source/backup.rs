@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, bail};
 use klamm_cli_base::backup::{self as lists, Backup, Catalog, Run};
 use klamm_cli_base::directory::Directory;
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
-use klamm_storage::reader::{DirectoryReader, LogReader, PartitionDir};
-use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
+use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::log::{Piece, StoredLog};

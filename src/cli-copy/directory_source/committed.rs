@@ -148,9 +148,9 @@ impl CommittedRecords {
 
 #[cfg(test)]
 mod tests {
+    use klamm_log_reader::LogReader;
     use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
     use klamm_storage::RealDisk;
-    use klamm_storage::reader::LogReader;
     use klamm_types::{LeaderEpoch, ProducerEpoch, Uuid};
 
     use super::*;

@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
+use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, batches};
-use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, Uuid};
 use thiserror::Error;

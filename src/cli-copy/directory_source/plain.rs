@@ -7,9 +7,9 @@ use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
 use klamm_cli_base::topics::TopicView;
+use klamm_log_reader::DirectoryReader;
 use klamm_metadata::{ConfigResource, Image};
 use klamm_storage::RealDisk;
-use klamm_storage::reader::DirectoryReader;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use super::log::StoredLog;

@@ -6,8 +6,8 @@ use std::thread;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use klamm_cli_base::backup::{Catalog, Run};
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_storage::backup::{CATALOG_FILE, log_options};
-use klamm_storage::reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
 };
@@ -234,7 +234,7 @@ fn topic_ids(catalog: &Catalog) -> anyhow::Result<BTreeMap<TopicPartition, Uuid>
 fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) -> anyhow::Result<()> {
     let (disk, path) = (&directory.context().disk, directory.path());
     let reader = DirectoryReader::open(Arc::clone(disk), path)?;
-    for folder in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::reader::DirKind::Current) {
+    for folder in reader.dirs()?.into_iter().filter(|it| it.kind == klamm_storage::DirKind::Current) {
         ensure!(
             ids.contains_key(&folder.partition) || folder.path.ends_with(super::metadata::folder()),
             "{} is not in {CATALOG_FILE}: take that file from another copy of the backup, or move the directory away",

@@ -8,11 +8,11 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_cli_base::backup::{Backup, Catalog};
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResourceType, MetadataRecord};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches};
-use klamm_storage::Disk;
 use klamm_storage::log_files::{Suffix, parse_file_name};
-use klamm_storage::reader::{CleanupPolicy, DirKind, DirectoryReader, LogReader, PartitionDir};
+use klamm_storage::{DirKind, Disk, PartitionDir};
 use klamm_types::{Offset, TopicName, Uuid};
 
 use super::metadata;

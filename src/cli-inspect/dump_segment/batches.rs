@@ -4,9 +4,9 @@ use std::ops::Range;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
+use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::disk::DiskFile;
-use klamm_storage::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_types::Offset;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};

@@ -8,14 +8,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
-use klamm_record::BatchHeader;
-use klamm_storage::disk::{Access, Disk};
-use klamm_storage::inspect::{Content, OffsetIndexFile, Runs, first_intact};
-use klamm_storage::log_files::{Suffix, file_name};
-use klamm_storage::reader::{DirKind, LogReader, PartitionDir};
-use klamm_storage::verify::{
+use klamm_log_reader::LogReader;
+use klamm_log_reader::inspect::{Content, OffsetIndexFile, Runs, first_intact};
+use klamm_log_reader::verify::{
     Compaction, DirectoryInfo, KnownMetadata, Severity, State, is_log_directory, state_of,
 };
+use klamm_record::BatchHeader;
+use klamm_storage::disk::{Access, Disk};
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::lines::Target;

@@ -10,12 +10,11 @@ use klamm_cli_base::conditions::Conditions;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoder;
+use klamm_log_reader::inspect::{Content, TransactionIndexFile};
+use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{DecompressionLimits, Scratch, advance_sequence};
-use klamm_storage::checkpoint;
 use klamm_storage::disk::Disk;
-use klamm_storage::inspect::{Content, TransactionIndexFile};
-use klamm_storage::producer_snapshot;
-use klamm_storage::verify::RegularFiles;
+use klamm_storage::{checkpoint, producer_snapshot};
 use klamm_types::Offset;
 
 use crate::dump_segment::KafkaOptions;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use klamm_log_reader::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
 use klamm_storage::disk::{Access, DiskFile};
-use klamm_storage::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_types::Offset;

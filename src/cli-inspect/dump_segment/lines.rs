@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
+use klamm_log_reader::inspect::Content;
 use klamm_record::{BatchRef, LegacyMessage, RecordRef};
 use klamm_storage::disk::{Access, Disk, DiskFile};
-use klamm_storage::inspect::Content;
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::decode::RecordDecoder;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use klamm_cli_base::output::Output;
+use klamm_log_reader::inspect::TransactionOutcome;
 use klamm_record::BatchHeader;
 use klamm_storage::Disk;
-use klamm_storage::inspect::TransactionOutcome;
 
 use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::lines::Target;

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
+use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
+use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
 use klamm_storage::disk::{Disk, RealDisk};
-use klamm_storage::inspect::{LogWalk, RawBatch, Step};
-use klamm_storage::verify::RegularFiles;
 use klamm_types::{ByteSize, Offset};
 use serde_json::json;
 

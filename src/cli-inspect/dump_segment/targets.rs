@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use klamm_cli_base::directory::copy_of_stream;
 use klamm_cli_base::output::Output;
+use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::disk::{Access, Disk, DiskFile};
-use klamm_storage::inspect::{Content, first_intact};
 use klamm_storage::{checkpoint, producer_snapshot};
 use klamm_types::{Offset, TopicPartition};
 

@@ -5,8 +5,8 @@ use std::io::{self, Write};
 use klamm_cli_base::format::terminal::{escape_json, escape_text};
 use klamm_cli_base::internal_topics::{Control, control};
 use klamm_cli_base::output::Output;
+use klamm_log_reader::inspect::Content;
 use klamm_record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
-use klamm_storage::inspect::Content;
 use klamm_types::Offset;
 use serde_json::Value;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use klamm_log_reader::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
 use klamm_record::BatchHeader;
 use klamm_storage::disk::Disk;
-use klamm_storage::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::Offset;
 

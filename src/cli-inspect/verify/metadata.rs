@@ -4,6 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::directory::read_image;
+use klamm_log_reader::LogReader;
+use klamm_log_reader::verify::{
+    Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
+};
 use klamm_metadata::snapshot::SnapshotName;
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, Replay};
 use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
@@ -11,10 +15,6 @@ use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
 use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
 use klamm_storage::disk::read_small;
-use klamm_storage::reader::LogReader;
-use klamm_storage::verify::{
-    Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
-};
 use klamm_storage::{Disk, METADATA_TOPIC};
 use klamm_types::{Offset, Uuid};
 

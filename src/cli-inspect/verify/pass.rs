@@ -7,13 +7,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
-use klamm_storage::inspect::Content;
-use klamm_storage::reader::PartitionDir;
-use klamm_storage::verify::{
+use klamm_log_reader::inspect::Content;
+use klamm_log_reader::verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
     RegularFiles, Remedy, Severity, State, is_log_directory, partition_dir_of, state_of,
 };
-use klamm_storage::{Disk, RealDisk};
+use klamm_storage::{Disk, PartitionDir, RealDisk};
 
 use crate::verify::{metadata, workers};
 

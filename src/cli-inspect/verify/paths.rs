@@ -2,9 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use klamm_storage::reader::{DirKind, PartitionDir};
-use klamm_storage::verify::is_log_directory;
-use klamm_storage::{Disk, RealDisk};
+use klamm_log_reader::verify::is_log_directory;
+use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
 
 fn directory_of_environment() -> Option<PathBuf> {
     std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)

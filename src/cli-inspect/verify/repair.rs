@@ -7,15 +7,15 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_log_reader::verify::{
+    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, State, repair_checkpoints,
+    repair_directory_files, repair_partition, state_of,
+};
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
 };
 use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
-use klamm_storage::verify::{
-    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, State, repair_checkpoints,
-    repair_directory_files, repair_partition, state_of,
-};
 use klamm_types::{Clock, SystemClock};
 
 use crate::verify::pass::{Checked, Pass, Target};

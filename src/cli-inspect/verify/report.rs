@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_storage::verify::{Finding, RepairAction, Severity};
+use klamm_log_reader::verify::{Finding, RepairAction, Severity};
 use klamm_types::ByteSize;
 use serde_json::json;
 

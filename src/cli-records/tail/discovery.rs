@@ -9,9 +9,9 @@ use klamm_cli_base::directory::require_log_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_client::{Cluster, Topics};
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_protocol::ErrorCode;
-use klamm_storage::RealDisk;
-use klamm_storage::reader::{DirKind, DirectoryReader, LogReader};
+use klamm_storage::{DirKind, RealDisk};
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, task};
 use tokio::sync::watch;
 

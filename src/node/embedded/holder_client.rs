@@ -9,9 +9,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use klamm_controller::{Claimant, Controller};
+use klamm_log_reader::DirectoryReader;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::{LockFile, LockState, Reservation};
-use klamm_storage::reader::DirectoryReader;
 use klamm_types::{Boxed, Clock, SystemClock, task};
 use tokio::net::UnixStream;
 use tokio::sync::watch;

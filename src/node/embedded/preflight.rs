@@ -3,8 +3,8 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use klamm_storage::PartitionDir;
 use klamm_storage::checkpoint::PARTITION_METADATA_FILE;
-use klamm_storage::reader::PartitionDir;
 use nix::errno::Errno;
 use nix::unistd::{AccessFlags, eaccess, geteuid};
 use thiserror::Error;

@@ -9,9 +9,8 @@ use std::path::PathBuf;
 
 use klamm_controller::{Claimant, FoundMetadata, LOST_DIRECTORY, RemovedTopics};
 use klamm_server::AbsentDirectory;
-use klamm_storage::Disk;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, PARTITION_METADATA_FILE};
-use klamm_storage::reader::{DirKind, PartitionDir};
+use klamm_storage::{DirKind, Disk, PartitionDir};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::scan::{self, DirectoryScan};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use klamm_client::ClientOptions;
 use klamm_config::BrokerConfig;
+use klamm_log_reader::LogReader;
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_server::{Certificates, SaslConfig, connection_limits};
 use klamm_storage::disk::Access;
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_storage::reader::LogReader;
 use klamm_storage::scan::{ScanError, Scanner};
 use klamm_storage::{Disk, RealDisk, StorageError};
 use klamm_types::{Clock, SystemClock, TopicPartition};

@@ -9,8 +9,7 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
-use klamm_storage::reader::{DirKind, PartitionDir};
-use klamm_storage::{DirectoryError, Disk, METADATA_TOPIC, StorageError};
+use klamm_storage::{DirKind, DirectoryError, Disk, METADATA_TOPIC, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
 /// The checkpoints that list every log of a directory.

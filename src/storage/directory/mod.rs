@@ -25,7 +25,7 @@ use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, d
 use super::log_files::{Suffix, parse_file_name};
 use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::reader::{DirKind, PartitionDir};
+use super::partition_dir::{DirKind, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
 use super::reserved_space;
 

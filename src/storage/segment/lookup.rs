@@ -67,7 +67,7 @@ impl Segment {
 }
 
 /// The first record of a batch that satisfies `matches`. A batch of an old format is treated as one record.
-pub(crate) fn record_in(
+pub fn record_in(
     bytes: &[u8],
     scanned: &ScannedBatch,
     matches: &impl Fn(&TimestampOffset) -> bool,

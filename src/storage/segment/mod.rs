@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::{LeaderEpoch, Offset};
-pub(crate) use lookup::record_in;
+pub use lookup::record_in;
 pub(crate) use recover::RecoveryRules;
 pub use seek::ColdSeek;
 

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Codec, ProducerState, batches};
-use klamm_storage::reader::{LogCursor, LogReader};
 use klamm_storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::{CrashPoint, Failure, FaultyDisk, Survival};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};

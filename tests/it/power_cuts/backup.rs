@@ -14,10 +14,10 @@ use klamm_cli_copy::copier::{
 };
 use klamm_cli_copy::directory_target::{DirectoryTarget, Settings};
 use klamm_config::{BrokerConfig, Layers};
+use klamm_log_reader::DirectoryReader;
 use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, batches};
-use klamm_storage::reader::DirectoryReader;
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
 use tokio::runtime::Runtime;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_storage::verify::RegularFiles;
+use klamm_log_reader::verify::RegularFiles;
 use klamm_storage::{Disk, RealDisk};
 pub(super) use select::Wanted;
 

@@ -4,8 +4,8 @@ use std::io;
 use std::ops::Range;
 
 use anyhow::Context as _;
+use klamm_log_reader::inspect::{LogWalk, Step};
 use klamm_storage::Disk;
-use klamm_storage::inspect::{LogWalk, Step};
 use klamm_types::Offset;
 
 use crate::dump_segment::lines::Target;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_client::{Cluster, up_convert};
+use klamm_log_reader::LogCursor;
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_storage::StorageError;
-use klamm_storage::reader::LogCursor;
 use klamm_types::Offset;
 
 use crate::verify::against::side::Store;

@@ -11,9 +11,9 @@ use klamm_cli_base::directory::Directory;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::queries::{self, EARLIEST, LATEST};
 use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
+use klamm_log_reader::CleanupPolicy;
 use klamm_protocol::ErrorCode;
 use klamm_storage::RealDisk;
-use klamm_storage::reader::CleanupPolicy;
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
 use crate::verify::compacted::compacted;

@@ -1,0 +1,254 @@
+//! [`LogCursor`] reads and validates a log's batches in order, using pread.
+//!
+//! Every offset from its start on is either returned in a batch, was removed by compaction or retention, or is reported
+//! in an error. Invalid bytes that affect no offset are skipped.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use klamm_storage::log_files::Suffix;
+use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
+use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_types::Offset;
+
+use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
+use super::{CleanupPolicy, LogReader, SegmentFile};
+
+/// At the end of the log, it can be polled again for new batches.
+#[derive(Debug)]
+pub struct LogCursor {
+    log: LogReader,
+    next: Offset,
+    at: Option<SegmentPosition>,
+    /// Cached, because listing the directory for each segment would be quadratic.
+    segments: Vec<SegmentFile>,
+    is_compacted: bool,
+}
+
+/// The offsets at which the files were reopened, after a segment ended early or had invalid bytes. A broker may have
+/// replaced or completed them in the meantime, so only what is seen twice is damage.
+#[derive(Default)]
+struct Rechecks {
+    at_end: Option<Offset>,
+    at_bad_bytes: Option<Offset>,
+}
+
+impl LogCursor {
+    pub(super) fn new(log: LogReader, from: Offset) -> Self {
+        let is_compacted = log.policy == CleanupPolicy::Compact;
+        Self { log, next: from, at: None, segments: Vec::new(), is_compacted }
+    }
+
+    /// The offset after the last batch read, or after the last damage reported.
+    #[must_use]
+    pub fn next_offset(&self) -> Offset {
+        self.next
+    }
+
+    pub fn seek(&mut self, offset: Offset) {
+        (self.next, self.at) = (offset, None);
+    }
+
+    /// Reads intact batches that start below `before`: at most `max_bytes`, but at least one. Returns `None` at the
+    /// current end of the log.
+    ///
+    /// # Errors
+    /// An I/O error, or [`StorageError::Damaged`], after which the next read continues past the damage.
+    pub fn read(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
+        match self.read_batches(max_bytes, before) {
+            Err(error) if self.log.is_salvaged && !matches!(error, StorageError::Damaged(_)) => {
+                Err(self.skip_segment(&error)?.into())
+            }
+            read => read,
+        }
+    }
+
+    /// Gives up the rest of a segment that the operating system cannot read.
+    fn skip_segment(&mut self, error: &StorageError) -> Result<Damage, StorageError> {
+        let end = match self.following(self.next)? {
+            Some(following) => following.base,
+            None => self.log.log_end_offset()?.max(self.next.next()),
+        };
+        let damage = Damage::new(DamageKind::Corrupt, &self.log.dir, self.next..end, error.to_string());
+        self.seek(end);
+        Ok(damage)
+    }
+
+    fn read_batches(&mut self, max_bytes: usize, before: Offset) -> Result<Option<Bytes>, StorageError> {
+        let mut rechecks = Rechecks::default();
+        while self.next < before {
+            if self.at.is_none() {
+                self.find()?;
+            }
+            let Some(current) = &mut self.at else { return Ok(None) };
+            let request =
+                ReadRequest { offsets: self.next..before, max_bytes, skips_gaps: self.is_compacted };
+            let found = current.read(&request);
+            let continues = match found.map_err(|error| self.log.read_error(current.base, error))? {
+                ReadResult::Batches { bytes, next } => {
+                    self.next = next;
+                    return Ok(Some(bytes));
+                }
+                ReadResult::End => self.leave_segment(&mut rechecks)?,
+                ReadResult::Gap(batch) => self.cross_gap(&batch, &mut rechecks)?,
+                ReadResult::BadBytes { kind, why } => self.skip_bad_bytes(kind, why, &mut rechecks)?,
+            };
+            if !continues {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`LogCursor::read`], but reports damage to `on_damage` and continues.
+    pub fn read_intact(
+        &mut self,
+        max_bytes: usize,
+        before: Offset,
+        mut on_damage: impl FnMut(Damage),
+    ) -> Result<Option<Bytes>, StorageError> {
+        loop {
+            match self.read(max_bytes, before) {
+                Err(StorageError::Damaged(damage)) => on_damage(*damage),
+                read => return read,
+            }
+        }
+    }
+
+    /// Opens the segment that contains the next offset, at the position from its index.
+    fn find(&mut self) -> Result<(), StorageError> {
+        // Only the last listed segment can have grown or been followed by a new one.
+        let mut is_stale = self.segments.last().is_none_or(|last| last.base <= self.next);
+        loop {
+            if is_stale {
+                self.segments = self.log.segments()?;
+            }
+            let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
+            let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
+            if let Some(file) = self.log.open(segment.base, Suffix::Log)? {
+                let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
+                self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
+                return Ok(());
+            }
+            is_stale = true;
+        }
+    }
+
+    fn reopen(&mut self) {
+        self.segments.clear();
+        self.at = None;
+    }
+
+    /// The segment after the one at `base`.
+    fn following(&mut self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
+        if self.segments.last().is_none_or(|last| last.base <= base) {
+            self.segments = self.log.segments()?;
+        }
+        Ok(self.segments.get(self.segments.partition_point(|segment| segment.base <= base)).copied())
+    }
+
+    fn enter(&mut self, base: Offset) -> Result<(), StorageError> {
+        match self.log.open(base, Suffix::Log)? {
+            Some(file) => self.at = Some(SegmentPosition::new(base, file, 0, self.next)),
+            None => self.reopen(),
+        }
+        Ok(())
+    }
+
+    /// Moves to the next segment; `false` if there is none.
+    fn leave_segment(&mut self, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
+        let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(true) };
+        match self.following(base)? {
+            Some(following) if following.base > self.next && rechecks.at_end != Some(self.next) => {
+                rechecks.at_end = Some(self.next);
+                self.reopen();
+            }
+            Some(following) => self.enter(following.base)?,
+            None if position == 0 && base > self.next => self.skip_to(base)?,
+            None => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Continues with a batch that starts after the next offset, unless its base offset is corrupt.
+    fn cross_gap(&mut self, batch: &ScannedBatch, rechecks: &mut Rechecks) -> Result<bool, StorageError> {
+        let Some(current) = &self.at else { return Ok(true) };
+        let base = current.base;
+        let successor =
+            current.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
+        let mut is_misplaced = successor.is_some_and(|next| self.next < next && next <= batch.last_offset);
+        if successor.is_none() || batch.position == 0 {
+            let overlaps = self.following(base)?.is_some_and(|next| next.base <= batch.last_offset);
+            is_misplaced |= overlaps && !self.log.is_being_cleaned()?;
+        }
+        if is_misplaced {
+            let why = format!("the batch's base offset {} is out of order", batch.base_offset);
+            return self.skip_bad_bytes(DamageKind::Corrupt, why, rechecks);
+        }
+        self.skip_to(batch.base_offset).map(|()| true)
+    }
+
+    /// Skips the missing offsets before `offset`.
+    fn skip_to(&mut self, offset: Offset) -> Result<(), StorageError> {
+        let gap = std::mem::replace(&mut self.next, offset)..offset;
+        let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(()) };
+        self.is_compacted = self.is_compacted || self.log.was_compacted()?;
+        let damage = match position {
+            0 => self.log.gap_between_segments(gap, self.is_compacted)?,
+            _ if self.is_compacted => None,
+            _ => Some(self.damage(
+                self.log.kind_of_gaps(),
+                (base, position),
+                gap,
+                "there is a gap in the offsets".into(),
+            )),
+        };
+        damage.map_or(Ok(()), |damage| Err(damage.into()))
+    }
+
+    /// Continues at the next intact batch. Returns `false` if the bytes are at the end of the log: a batch being
+    /// written, or one that [`LogReader::damage_at_end`] reports.
+    fn skip_bad_bytes(
+        &mut self,
+        kind: DamageKind,
+        why: String,
+        rechecks: &mut Rechecks,
+    ) -> Result<bool, StorageError> {
+        let Some(current) = &self.at else { return Ok(true) };
+        let (base, position, floor, file) =
+            (current.base, current.position, current.floor, Arc::clone(&current.file));
+        let following = self.following(base)?.map(|following| following.base);
+        let end = following.map_or_else(|| self.log.log_end_offset(), Ok)?;
+        if following.is_none() && end <= self.next {
+            return Ok(false);
+        }
+        if self.log.fixed_end.is_none() && rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
+            self.reopen();
+            return Ok(true);
+        }
+        let intact = file.len().and_then(|length| {
+            Scanner::reading(&*file, position, length, SCAN_WINDOW).find_intact(
+                position,
+                Some(floor),
+                following,
+            )
+        });
+        let intact = intact.map_err(|error| self.log.read_error(base, error))?;
+        let lost = self.next..intact.map_or(end, |batch| batch.base_offset);
+        self.next = self.next.max(lost.end);
+        match (intact, following) {
+            (Some(ScannedBatch { position, .. }), _) => {
+                self.at = Some(SegmentPosition { base, file, position, floor })
+            }
+            (None, Some(following)) => self.enter(following)?,
+            (None, None) => self.at = None,
+        }
+        let kind = if intact.is_some() { DamageKind::Corrupt } else { kind };
+        if lost.is_empty() { Ok(true) } else { Err(self.damage(kind, (base, position), lost, why).into()) }
+    }
+
+    fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {
+        Damage::new(kind, &self.log.dir, offsets, why).in_file(self.log.path(at.0, Suffix::Log)).at(at.1)
+    }
+}

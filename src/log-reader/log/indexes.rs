@@ -1,0 +1,174 @@
+//! Lookups by offset and timestamp. An index entry is used only after the log confirms it, so a missing or corrupt
+//! index causes a longer scan, but never hides a record.
+
+use klamm_record::BATCH_HEADER_SIZE;
+use klamm_storage::disk::DiskFile;
+use klamm_storage::log_files::Suffix;
+use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, record_in};
+use klamm_types::Offset;
+
+use super::{LogCursor, LogReader, SegmentFile};
+
+const OFFSET_ENTRY_BYTES: u64 = 8;
+const TIME_ENTRY_BYTES: u64 = 12;
+
+impl LogReader {
+    /// The first record with a timestamp at or after `timestamp_ms`.
+    pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
+        let start = self.log_start_offset()?;
+        let matches =
+            |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
+        let mut found = None;
+        self.visit_by_time(
+            |entry_ms| entry_ms < timestamp_ms,
+            |batch, bytes| {
+                if batch.max_timestamp_ms >= timestamp_ms {
+                    found = record_in(bytes, batch, &matches);
+                }
+                found.is_none()
+            },
+        )?;
+        Ok(found)
+    }
+
+    /// The first record with the largest timestamp.
+    pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
+        let mut largest: Option<(ScannedBatch, Vec<u8>)> = None;
+        self.visit_by_time(
+            |_| true,
+            |batch, bytes| {
+                if batch.max_timestamp_ms > largest.as_ref().map_or(-1, |(most, _)| most.max_timestamp_ms) {
+                    largest = Some((*batch, bytes.to_vec()));
+                }
+                true
+            },
+        )?;
+        Ok(largest.and_then(|(batch, bytes)| {
+            record_in(&bytes, &batch, &|record| record.timestamp_ms >= batch.max_timestamp_ms)
+        }))
+    }
+
+    /// Visits each segment's batches, starting at its last time index entry that satisfies `is_early`, until `visit`
+    /// returns `false`.
+    fn visit_by_time(
+        &self,
+        is_early: impl Fn(i64) -> bool,
+        mut visit: impl FnMut(&ScannedBatch, &[u8]) -> bool,
+    ) -> Result<(), StorageError> {
+        let (start, segments) = (self.log_start_offset()?, self.segments()?);
+        let mut cursor = self.cursor(start);
+        for (slot, segment) in segments.iter().enumerate() {
+            let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
+            let entry = self.last_time_entry(segment, &is_early)?;
+            let entry = entry.filter(|entry| entry.offset < end && is_confirmed(entry, &mut cursor));
+            cursor.seek(entry.map_or(segment.base, |entry| entry.offset).max(start));
+            loop {
+                let bytes = match cursor.read(SCAN_WINDOW, end) {
+                    Ok(Some(bytes)) => bytes,
+                    Ok(None) => break,
+                    Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
+                    Err(StorageError::Damaged(_)) if self.is_salvaged => continue,
+                    Err(error) => return Err(error),
+                };
+                if !ScannedBatch::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.
+    pub(super) fn position_at_or_before(
+        &self,
+        segment: &SegmentFile,
+        file: &dyn DiskFile,
+        offset: Offset,
+    ) -> Result<u64, StorageError> {
+        let entry = |bytes: &[u8]| (segment.base + i64::from(u32_at(bytes, 0)), u64::from(u32_at(bytes, 4)));
+        let mut limit = segment.bytes;
+        loop {
+            // Position 0 is never indexed, so an entry of zeros is preallocated space.
+            let holds = |bytes: &[u8]| {
+                let (last_offset, position) = entry(bytes);
+                position > 0 && position < limit && last_offset <= offset
+            };
+            let found = self.last_slot(segment.base, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
+            let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else { return Ok(0) };
+            match Scanner::new(file, position, segment.bytes, &mut [0; BATCH_HEADER_SIZE]).next() {
+                Ok(Some(batch)) if batch.base_offset >= segment.base && batch.last_offset <= last_offset => {
+                    return Ok(position);
+                }
+                Err(ScanError::Io(error)) => return Err(self.read_error(segment.base, error)),
+                _ => limit = position,
+            }
+        }
+    }
+
+    /// The last time index entry whose timestamp satisfies `holds`, which must be true for a prefix of the entries.
+    pub(super) fn last_time_entry(
+        &self,
+        segment: &SegmentFile,
+        holds: impl Fn(i64) -> bool,
+    ) -> Result<Option<TimeEntry>, StorageError> {
+        let entry = |bytes: &[u8]| TimeEntry {
+            timestamp_ms: (i64::from(u32_at(bytes, 0)) << 32) | i64::from(u32_at(bytes, 4)),
+            offset: segment.base + i64::from(u32_at(bytes, 8)),
+        };
+        // An entry with timestamp 0 is preallocated space.
+        let holds = |bytes: &[u8]| entry(bytes).timestamp_ms > 0 && holds(entry(bytes).timestamp_ms);
+        let found = self.last_slot(segment.base, Suffix::TimeIndex, TIME_ENTRY_BYTES, holds)?;
+        Ok(found.map(|bytes| entry(&bytes)))
+    }
+
+    /// Binary search for the last entry that satisfies `holds`, which must be true for a prefix of the entries.
+    fn last_slot(
+        &self,
+        base: Offset,
+        suffix: Suffix,
+        entry_bytes: u64,
+        holds: impl Fn(&[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        match self.search_index(base, suffix, entry_bytes, holds) {
+            Err(_) if self.is_salvaged => Ok(None),
+            found => found,
+        }
+    }
+
+    fn search_index(
+        &self,
+        base: Offset,
+        suffix: Suffix,
+        entry_bytes: u64,
+        holds: impl Fn(&[u8]) -> bool,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let Some(file) = self.open(base, suffix)? else { return Ok(None) };
+        let read = |error| StorageError::io("read", &self.path(base, suffix))(error);
+        let mut entry = vec![0; entry_bytes as usize];
+        let mut found = None;
+        let (mut low, mut high) = (0, file.len().map_err(read)? / entry_bytes);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
+            if count == entry.len() && holds(&entry) {
+                found = Some(entry.clone());
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Whether the batch that an entry points to has the entry's timestamp.
+fn is_confirmed(entry: &TimeEntry, cursor: &mut LogCursor) -> bool {
+    cursor.seek(entry.offset);
+    let bytes = cursor.read(1, entry.offset.next()).ok().flatten().unwrap_or_default();
+    ScannedBatch::all_in(&bytes).next().is_some_and(|(batch, _)| batch.max_timestamp_ms == entry.timestamp_ms)
+}
+
+fn u32_at(bytes: &[u8], at: usize) -> u32 {
+    u32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
+}

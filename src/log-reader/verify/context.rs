@@ -1,0 +1,122 @@
+//! What is known about a log before its batches are read: its files, its checkpoints, and the state of its log
+//! directory.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use klamm_storage::METADATA_TOPIC;
+use klamm_storage::disk::Disk;
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+
+use super::compaction::Compaction;
+use super::finding::Severity;
+
+/// The state of a log directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// The last broker shut down cleanly, so everything must be consistent.
+    Clean,
+    /// There is no clean shutdown file; the next startup recovers the logs.
+    Unclean,
+    /// A broker holds the lock, so files may change while they are read.
+    Running,
+    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
+    /// normal.
+    Copy,
+}
+
+impl State {
+    /// The name in the summary.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Clean => "clean",
+            Self::Unclean => "not marked clean",
+            Self::Running => "in use",
+            Self::Copy => "a copy",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SegmentFiles {
+    pub(super) base: Offset,
+    pub(super) bytes: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Context {
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) dir: PathBuf,
+    pub(super) partition: Option<TopicPartition>,
+    pub(super) state: State,
+    /// Sorted by base offset.
+    pub(super) segments: Vec<SegmentFiles>,
+    /// The offsets of the producer snapshots, sorted.
+    pub(super) snapshots: Vec<Offset>,
+    /// From `leader-epoch-checkpoint`; `None` if that is missing, empty or unusable.
+    pub(super) epochs: Option<Vec<(LeaderEpoch, Offset)>>,
+    pub(super) log_start: Offset,
+    pub(super) recovery_point: Option<Offset>,
+    /// The topic is or was compacted.
+    pub(super) is_compacted: bool,
+    pub(super) compaction: Compaction,
+    /// The partition has no other replica, according to the metadata log.
+    pub(super) is_only_copy: bool,
+    /// The log's other files and checkpoints are available for comparison.
+    pub(super) is_whole: bool,
+}
+
+impl Context {
+    pub(super) fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
+        self.dir.join(file_name(base, suffix))
+    }
+
+    pub(super) fn is_metadata_log(&self) -> bool {
+        self.partition.as_ref().is_some_and(|partition| partition.topic.as_str() == METADATA_TOPIC)
+    }
+
+    pub(super) fn next_base(&self, slot: usize) -> Option<Offset> {
+        self.segments.get(slot + 1).map(|segment| segment.base)
+    }
+
+    /// Whether startup skips recovery of the segment: it was completely flushed, or the shutdown was clean.
+    pub(super) fn is_flushed(&self, slot: usize) -> bool {
+        let flushed = self.recovery_point.unwrap_or(Offset::ZERO);
+        self.state == State::Clean || self.next_base(slot).is_some_and(|next| next <= flushed)
+    }
+
+    /// The severity of a wrong index entry. Recovery rebuilds the indexes of the segments that it scans, but a copy is
+    /// never recovered.
+    pub(super) fn severity_of_index(&self, slot: usize) -> Severity {
+        if self.is_flushed(slot) || self.state == State::Copy { Severity::Damage } else { Severity::Note }
+    }
+
+    pub(super) fn severity_of_unfinished_index(&self, slot: usize) -> Severity {
+        if self.is_flushed(slot) { Severity::Damage } else { Severity::Note }
+    }
+
+    /// The severity of a malformed small file in the partition's directory.
+    pub(super) fn severity_of_files(&self) -> Severity {
+        match self.state {
+            State::Clean | State::Copy => Severity::Damage,
+            State::Unclean | State::Running => Severity::Note,
+        }
+    }
+
+    /// The severity of bytes after the last complete batch.
+    pub(super) fn severity_of_tail(&self) -> Severity {
+        if self.state == State::Clean { Severity::Damage } else { Severity::Note }
+    }
+
+    /// The checkpoint's epoch for the offsets `base` to `last`, ignoring those before the log start offset; `None` if
+    /// it has none or several.
+    pub(super) fn listed_epoch(&self, base: Offset, last: Offset) -> Option<LeaderEpoch> {
+        let entries = self.epochs.as_deref()?;
+        let after =
+            entries.partition_point(|(_, start)| *start <= base.max(self.log_start).min(last.max(base)));
+        let (epoch, _) = after.checked_sub(1).map(|slot| entries[slot])?;
+        entries.get(after).is_none_or(|(_, start)| *start > last).then_some(epoch)
+    }
+}

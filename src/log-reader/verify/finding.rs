@@ -1,0 +1,290 @@
+//! The findings of a verification: what is wrong, where, how severe it is, and its remedy.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use klamm_storage::checkpoint::MetaProperties;
+use klamm_types::{LeaderEpoch, Offset, Uuid};
+
+/// The most findings stored per log, which bounds the memory for a thoroughly corrupt log.
+pub const FINDINGS_MAX: usize = 1_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Severity {
+    /// The normal result of an unclean shutdown or a running broker, which the next startup repairs silently.
+    Note,
+    /// Anything that startup does not repair silently. In a directory marked clean, every inconsistency.
+    Damage,
+}
+
+impl Severity {
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Note => "note",
+            Self::Damage => "damage",
+        }
+    }
+}
+
+/// What recovery or `--repair` does about a finding.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Remedy {
+    Nothing,
+    /// Recovery would truncate intact batches here, so the operator must decide.
+    NeedsOperator,
+    /// Another finding in the partition needs the operator, so the whole partition is left unchanged.
+    DirectorySkipped,
+    FixedAtStartup,
+    /// Not an error: the data is in a place that is not checked.
+    Unread,
+    /// The log is truncated here, because no batch follows.
+    Truncate,
+    /// Intact batches follow the invalid bytes, and recovery would truncate them too. The bytes up to `end` are
+    /// removed, and an empty batch covers their offsets.
+    RemoveRange {
+        /// The position of the next intact batch, or the end of the file.
+        end: u64,
+        /// The first lost offset.
+        first: Offset,
+        /// The last lost offset; below `first` if none is lost.
+        last: Offset,
+    },
+    /// Neither a file nor another replica has these offsets. A segment of empty batches covers them.
+    Fill {
+        first: Offset,
+        last: Offset,
+    },
+    /// A segment is a dangling symbolic link. Its records may be on a disk that is not mounted.
+    BrokenLink,
+    /// Both adjacent batches agree on the base offset.
+    SetBaseOffset(Offset),
+    /// Both adjacent batches and the checkpoint agree on the epoch.
+    SetLeaderEpoch(LeaderEpoch),
+    RebuildIndex,
+    RebuildEpochs,
+    /// The producer state is rebuilt from the log.
+    DropSnapshot,
+    WriteCheckpoint,
+    /// The topic id comes from the cluster metadata.
+    WriteTopicId(Uuid),
+    /// The clean shutdown file is rewritten with this broker epoch.
+    WriteMark(i64),
+    /// The file is not needed, for the given reason.
+    RenameToKept(&'static str),
+    /// Reconstructed from the rest of the file and the metadata log.
+    WriteProperties(Box<MetaProperties>),
+    /// No automatic repair; the text advises the operator.
+    Manual(&'static str),
+    /// Lost metadata records that no snapshot covers.
+    LostMetadata {
+        first: Offset,
+        last: Offset,
+    },
+}
+
+impl Remedy {
+    pub(super) const RESTORE: Self = Self::Manual("restore them from a backup or another replica");
+
+    /// The remedy for offsets that no segment has. A replica must not get empty batches where other replicas have
+    /// records.
+    pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
+        let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
+        match is_only_copy && fits_a_segment {
+            true => Self::Fill { first: offsets.start, last: offsets.end + -1 },
+            false => Self::RESTORE,
+        }
+    }
+
+    #[must_use]
+    pub fn is_repairable(&self) -> bool {
+        let is_left = matches!(
+            self,
+            Self::Nothing
+                | Self::NeedsOperator
+                | Self::DirectorySkipped
+                | Self::FixedAtStartup
+                | Self::Unread
+        );
+        !is_left && !matches!(self, Self::Manual(_) | Self::LostMetadata { .. } | Self::BrokenLink)
+    }
+
+    /// Whether the whole partition must be left unchanged, because recovery would truncate data that the operator has
+    /// to decide about.
+    #[must_use]
+    pub(super) fn blocks_repair(&self) -> bool {
+        matches!(self, Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink)
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Nothing => f.write_str("--repair cannot fix it"),
+            Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
+            Self::DirectorySkipped => f.write_str(
+                "--repair does not change this folder, because recovery would delete intact records too; restore it \
+                from a backup or another replica",
+            ),
+            Self::FixedAtStartup => f.write_str("the next start fixes it"),
+            Self::Unread => f.write_str("it was not read"),
+            Self::Truncate => f.write_str("recovery truncates the log here"),
+            Self::RemoveRange { end, first, last } if last < first => {
+                write!(f, "recovery would truncate the log here; --repair removes the bytes up to {end}")
+            }
+            Self::RemoveRange { end, first, last } => write!(
+                f,
+                "recovery would truncate the log here; --repair removes the bytes up to {end}, losing offsets \
+                {first} to {last}"
+            ),
+            Self::Fill { .. } => f.write_str(
+                "restore them from a backup, or accept the loss with --repair, which gives them an empty batch",
+            ),
+            Self::BrokenLink => f.write_str(
+                "--repair does not change this folder: bring back the file that it points to, or remove the link",
+            ),
+            Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
+            Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),
+            Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
+            Self::RebuildEpochs => f.write_str("--repair rebuilds it from the batches"),
+            Self::DropSnapshot => f.write_str("recovery and --repair rebuild it from the log"),
+            Self::WriteCheckpoint => f.write_str("--repair rewrites it"),
+            Self::WriteTopicId(id) => write!(f, "--repair writes {id}, the topic's id in the metadata log"),
+            Self::WriteMark(epoch) => write!(f, "--repair writes broker epoch {epoch}"),
+            Self::RenameToKept(why) => write!(f, "--repair renames it: {why}"),
+            Self::WriteProperties(properties) => {
+                let text = String::from_utf8_lossy(&properties.render()).trim_end().replace('\n', " ");
+                write!(f, "--repair writes {text}")
+            }
+            Self::Manual(advice) => write!(f, "--repair cannot fix it: {advice}"),
+            Self::LostMetadata { first, last } => write!(
+                f,
+                "--repair cannot fix it: what the cluster decided at offsets {first} to {last} is lost, no snapshot \
+                holds it, and recovery would cut off all that came later too; put this folder of a backup or of \
+                another controller in its place"
+            ),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Finding {
+    pub severity: Severity,
+    /// A file or a directory.
+    pub file: PathBuf,
+    pub position: Option<u64>,
+    pub offset: Option<Offset>,
+    pub what: String,
+    pub remedy: Remedy,
+}
+
+impl Finding {
+    #[must_use]
+    pub fn damage(file: impl Into<PathBuf>, what: impl Into<String>, remedy: Remedy) -> Self {
+        let (file, what) = (file.into(), what.into());
+        Self { severity: Severity::Damage, file, position: None, offset: None, what, remedy }
+    }
+
+    /// A directory or special file where a regular file is expected.
+    pub(super) fn no_file(path: PathBuf, is_dir: bool) -> Self {
+        let what = if is_dir { "a folder where a file is expected" } else { "not a regular file" };
+        Self::damage(path, what, Remedy::RenameToKept("no broker can read it"))
+    }
+
+    #[must_use]
+    pub fn with_severity(mut self, severity: Severity) -> Self {
+        self.severity = severity;
+        self
+    }
+
+    #[must_use]
+    pub fn at(mut self, position: u64) -> Self {
+        self.position = Some(position);
+        self
+    }
+
+    #[must_use]
+    pub fn of(mut self, offset: Offset) -> Self {
+        self.offset = Some(offset);
+        self
+    }
+}
+
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.file.display())?;
+        if let Some(position) = self.position {
+            write!(f, ": position {position}")?;
+        }
+        if let Some(offset) = self.offset {
+            let separator = if self.position.is_some() { ", " } else { ": " };
+            write!(f, "{separator}offset {offset}")?;
+        }
+        write!(f, ": {}; {}", self.what, self.remedy)
+    }
+}
+
+/// The findings of one log. Only the first [`FINDINGS_MAX`] are stored; the rest are counted.
+#[derive(Debug, Default, Clone)]
+pub struct Findings {
+    list: Vec<Finding>,
+    hidden: u64,
+    damage: u64,
+}
+
+impl Findings {
+    pub fn push(&mut self, finding: Finding) {
+        self.damage += u64::from(finding.severity == Severity::Damage);
+        if self.list.len() < FINDINGS_MAX {
+            self.list.push(finding);
+        } else {
+            self.hidden += 1;
+        }
+    }
+
+    pub fn append(&mut self, other: Self) {
+        let counted = other.list.iter().filter(|one| one.severity == Severity::Damage).count() as u64;
+        other.list.into_iter().for_each(|finding| self.push(finding));
+        self.hidden += other.hidden;
+        self.damage += other.damage - counted;
+    }
+
+    #[must_use]
+    pub fn list(&self) -> &[Finding] {
+        &self.list
+    }
+
+    /// Callers must not change the severity.
+    pub(super) fn list_mut(&mut self) -> &mut [Finding] {
+        &mut self.list
+    }
+
+    #[must_use]
+    pub fn into_list(self) -> Vec<Finding> {
+        self.list
+    }
+
+    /// The number of findings that were not stored.
+    #[must_use]
+    pub fn hidden(&self) -> u64 {
+        self.hidden
+    }
+
+    /// The number of findings with the severity `Damage`.
+    #[must_use]
+    pub fn damage(&self) -> u64 {
+        self.damage
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.list.is_empty()
+    }
+
+    /// Findings that were not stored remain counted.
+    pub fn retain(&mut self, keep: impl Fn(&Finding) -> bool) {
+        let dropped = |one: &Finding| one.severity == Severity::Damage && !keep(one);
+        self.damage -= self.list.iter().filter(|one| dropped(one)).count() as u64;
+        self.list.retain(keep);
+    }
+}

@@ -1,0 +1,489 @@
+//! Verifies one partition: checks its file names and small files, splits its segments into units, and collects the
+//! result.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use klamm_storage::disk::Disk;
+use klamm_storage::kept::KEPT_SUFFIX;
+use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
+use klamm_storage::{DirKind, METADATA_TOPIC, MIRROR_FILE, has_entries, producer_snapshot};
+use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+use parking_lot::Mutex;
+
+use super::compaction::Compaction;
+use super::context::{Context, SegmentFiles, State};
+use super::entries::OffsetEntries;
+use super::finding::{Finding, Findings, Remedy, Severity};
+use super::info::{DirectoryInfo, KnownMetadata, read_bounded};
+use super::merge::Merger;
+use super::quorum::{self, MetadataSnapshots};
+use super::text::{self, ParsedFile};
+use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
+use crate::inspect::Content;
+
+/// Larger segments are split into units of this size, so that several cores can read one segment.
+const UNIT_BYTES: u64 = 8 << 20;
+/// The topic id of the metadata log.
+const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
+
+/// The verification of one log. Its units can be read concurrently.
+#[derive(Debug)]
+pub struct LogCheck {
+    context: Context,
+    kind: DirKind,
+    is_tiered: bool,
+    units: Vec<Unit>,
+    files: u64,
+    /// Findings about the small files and file names.
+    findings: Findings,
+    /// Only for the metadata log.
+    metadata: Option<MetadataSnapshots>,
+    merge: Mutex<Merger>,
+}
+
+/// The result of verifying one log.
+#[derive(Debug)]
+pub struct LogOutcome {
+    pub dir: PathBuf,
+    pub partition: Option<TopicPartition>,
+    pub kind: DirKind,
+    /// The log start offset.
+    pub start: Offset,
+    /// Records before the first segment may be in remote storage. The checkpoints have their epochs and start offset.
+    pub is_tiered: bool,
+    /// The partition has no other replica, according to the metadata log.
+    pub is_only_copy: bool,
+    /// The base offset of the first segment.
+    pub first_base: Option<Offset>,
+    /// The base offset and size of the last segment.
+    pub last_segment: Option<(Offset, u64)>,
+    /// The offset after the last intact batch.
+    pub end: Offset,
+    /// The start offset of the first checkpointed epoch.
+    pub first_epoch_start: Option<Offset>,
+    /// The last checkpointed epoch and its start offset.
+    pub latest_epoch: Option<(LeaderEpoch, Offset)>,
+    pub counts: Counts,
+    /// The number of files checked.
+    pub files: u64,
+    pub findings: Findings,
+}
+
+impl LogOutcome {
+    /// Recovery would restart such a log empty.
+    pub(super) fn ends_before_its_start(&self) -> bool {
+        self.end < self.start
+    }
+
+    /// Whether recovery would discard information that exists only in other files: the offsets of a log that it
+    /// restarts empty, or the epochs of records in remote storage, which Kafka would then delete.
+    pub(super) fn is_unrepairable(&self) -> bool {
+        self.ends_before_its_start() || self.is_tiered
+    }
+
+    /// If a repair would skip the whole partition, changes the remedies so that no finding promises one.
+    pub fn mark_skipped_repairs(&self, findings: &mut Findings) {
+        let is_left = findings.list().iter().any(|finding| finding.remedy.blocks_repair());
+        if !is_left && !self.is_unrepairable() {
+            return;
+        }
+        let in_this_dir = |finding: &&mut Finding| finding.file.parent() == Some(&*self.dir);
+        for finding in
+            findings.list_mut().iter_mut().filter(in_this_dir).filter(|one| one.remedy.is_repairable())
+        {
+            finding.remedy = Remedy::DirectorySkipped;
+        }
+    }
+}
+
+/// The files of a partition, by kind.
+#[derive(Default)]
+struct Names {
+    segments: Vec<SegmentFiles>,
+    indexes: Vec<(Offset, Suffix)>,
+    snapshots: Vec<Offset>,
+    metadata_snapshots: Vec<(Offset, i32, PathBuf)>,
+    has_cleaned: bool,
+    files: u64,
+}
+
+impl LogCheck {
+    /// Checks the file names and small files, and plans the units.
+    pub fn plan(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        partition: Option<TopicPartition>,
+        kind: DirKind,
+        info: Option<&DirectoryInfo>,
+        known: Option<&KnownMetadata>,
+    ) -> io::Result<Self> {
+        let mut findings = Findings::default();
+        let state = match info.map_or(State::Copy, DirectoryInfo::state) {
+            // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
+            State::Clean if kind == DirKind::Stray => State::Unclean,
+            state => state,
+        };
+        let names = Names::list(&*disk, dir, state, &mut findings)?;
+        let first_base = names.segments.first().map_or(Offset::ZERO, |first| first.base);
+        let current = info.filter(|_| kind == DirKind::Current);
+        let of = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
+            offsets(current?).as_ref()?.get(partition.as_ref()?).copied()
+        };
+        let listed_start = of(|info| &info.log_starts);
+        let log_start = first_base.max(listed_start.unwrap_or(first_base));
+        let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
+        let compaction = Compaction::of(partition.as_ref(), current, known);
+        let compaction = if names.has_cleaned { compaction.interrupted() } else { compaction };
+        let is_compacted = compaction.is_compacted == Some(true);
+        let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
+        let mut context = Context {
+            is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
+            disk,
+            dir: dir.to_owned(),
+            state,
+            segments: names.segments.clone(),
+            snapshots: names.snapshots.clone(),
+            epochs: None,
+            log_start,
+            recovery_point: of(|info| &info.recovery_points),
+            is_compacted,
+            compaction,
+            is_whole: true,
+            partition,
+        };
+        load_epochs(&mut context, &mut findings)?;
+        check_snapshots(&context, &mut findings)?;
+        check_orphans(&context, &names, &mut findings);
+        check_topic_id(&context, topic.map(|topic| topic.id), &mut findings)?;
+        let is_quorum = context.is_metadata_log();
+        let mut files = names.files;
+        if is_quorum {
+            let node_id = info.and_then(|info| info.meta.as_ref()?.node_id);
+            files += quorum::check_state(&context, node_id, known, &mut findings)?;
+        }
+        let mut snapshots = MetadataSnapshots::default();
+        for (offset, epoch, path) in &names.metadata_snapshots {
+            snapshots.check(&*context.disk, path, (*offset, *epoch))?;
+        }
+        let mut units = Vec::new();
+        (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;
+        let metadata = is_quorum.then_some(snapshots);
+        let is_unknown = known.is_none_or(|known| known.is_unreadable);
+        let is_tiered = topic.is_some_and(|topic| topic.is_tiered)
+            || (is_unknown && listed_start.is_some_and(|start| suggests_tiering(start, first_base, state)));
+        if is_tiered && first_base > listed_start.unwrap_or_default() {
+            let what = format!("the records before offset {first_base} are in remote storage");
+            findings.push(Finding::damage(dir, what, Remedy::Unread).with_severity(Severity::Note));
+        }
+        Ok(Self { context, kind, is_tiered, units, files, findings, metadata, merge: Mutex::default() })
+    }
+
+    #[must_use]
+    pub fn unit_count(&self) -> usize {
+        self.units.len()
+    }
+
+    /// The bytes of all its `.log` files.
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        self.context.segments.iter().map(|segment| segment.bytes).sum()
+    }
+
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.context.dir
+    }
+
+    /// The number of units merged so far. Reading far ahead of it accumulates reports in memory.
+    #[must_use]
+    pub fn joined(&self) -> usize {
+        self.merge.lock().next_unit
+    }
+
+    /// Any thread may read any unit, but each only once.
+    pub fn read(
+        &self,
+        unit: usize,
+        buffers: &mut ScanBuffers,
+        progress: &(dyn Fn(u64) + Sync),
+    ) -> io::Result<()> {
+        let read = read_unit(&self.context, &self.units[unit], buffers, progress);
+        // An unreadable unit must not block the merge of later ones.
+        let (report, failed) = match read {
+            Ok(report) => (report, Ok(())),
+            Err(error) => (UnitReport::gone(&self.units[unit]), Err(error)),
+        };
+        failed.and(self.merge.lock().take(&self.context, &self.units, unit, report, buffers))
+    }
+
+    /// Call this after all units were read.
+    #[must_use]
+    pub fn finish(self) -> LogOutcome {
+        let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
+        let merged = merge.into_inner().finish(&context);
+        findings.append(merged.findings);
+        let end = merged.end.unwrap_or(context.log_start);
+        match metadata {
+            Some(snapshots) => {
+                snapshots.conclude(context.segments.first().map(|first| first.base), end, &mut findings);
+            }
+            None if kind == DirKind::Current => check_last_snapshot(&context, end, &mut findings),
+            None => {}
+        }
+        LogOutcome {
+            start: context.log_start,
+            is_tiered,
+            is_only_copy: context.is_only_copy,
+            first_base: context.segments.first().map(|first| first.base),
+            last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
+            end,
+            first_epoch_start: context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1)),
+            latest_epoch: context.epochs.as_ref().and_then(|epochs| epochs.last()).copied(),
+            counts: merged.counts,
+            dir: context.dir,
+            partition: context.partition,
+            kind,
+            files,
+            findings,
+        }
+    }
+}
+
+impl Names {
+    fn list(disk: &dyn Disk, dir: &Path, state: State, findings: &mut Findings) -> io::Result<Self> {
+        let mut names = Self::default();
+        for entry in disk.list(dir)? {
+            let path = dir.join(&entry.name);
+            names.files += u64::from(!entry.is_dir);
+            if Content::of(&entry.name).is_some() && disk.is_special(&path)? {
+                findings.push(Finding::no_file(path, entry.is_dir));
+            } else if entry.is_dir {
+                let what = "an unexpected folder";
+                findings.push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
+            } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
+                match suffix {
+                    Suffix::Log => match disk.stat(&path)? {
+                        Some(stat) => names.segments.push(SegmentFiles { base, bytes: stat.len }),
+                        None if state != State::Running && path.is_symlink() => {
+                            findings.push(Finding::damage(
+                                path,
+                                "a symbolic link to nothing",
+                                Remedy::BrokenLink,
+                            ));
+                        }
+                        // A running broker deleted it.
+                        None => {}
+                    },
+                    Suffix::Snapshot => names.snapshots.push(base),
+                    _ => names.indexes.push((base, suffix)),
+                }
+            } else {
+                names.classify_other(&entry.name, path, state, findings);
+            }
+        }
+        names.segments.sort_by_key(|segment| segment.base);
+        names.snapshots.sort();
+        Ok(names)
+    }
+
+    fn classify_other(&mut self, name: &str, path: PathBuf, state: State, findings: &mut Findings) {
+        let note =
+            |what: &str, remedy| Finding::damage(path.clone(), what, remedy).with_severity(Severity::Note);
+        if let Some(Content::MetadataSnapshot(offset, epoch)) = Content::of(name) {
+            self.metadata_snapshots.push((offset, epoch, path));
+        } else if matches!(
+            name,
+            LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | MIRROR_FILE | quorum::STATE_FILE
+        ) {
+            // These are checked separately.
+        } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
+            self.has_cleaned = true;
+            if state != State::Running {
+                findings.push(note("left over from a cleaning", Remedy::FixedAtStartup));
+            }
+        } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") || name.ends_with(".part") {
+            if state != State::Running {
+                findings.push(note("left over from a deletion", Remedy::FixedAtStartup));
+            }
+        } else if name.ends_with(KEPT_SUFFIX) {
+            findings.push(note("kept by a repair", Remedy::Nothing));
+        } else {
+            self.files -= 1;
+            if state != State::Running {
+                findings.push(note("not a file of Kafka's", Remedy::Nothing));
+            }
+        }
+    }
+}
+
+/// Kafka always checkpoints the start offset of a tiered log, and that of other logs only if no segment starts there.
+fn suggests_tiering(listed_start: Offset, first_base: Offset, state: State) -> bool {
+    listed_start < first_base || (listed_start == first_base && state == State::Clean)
+}
+
+fn load_epochs(context: &mut Context, findings: &mut Findings) -> io::Result<()> {
+    context.epochs = read_epochs(context, findings)?;
+    if let Some((_, start)) = context.epochs.as_ref().and_then(|epochs| epochs.first())
+        && context.state != State::Clean
+    {
+        // Records were deleted, but the log start offset was not checkpointed before the crash.
+        context.log_start = context.log_start.max(*start);
+    }
+    Ok(())
+}
+
+fn read_epochs(context: &Context, findings: &mut Findings) -> io::Result<Option<Vec<(LeaderEpoch, Offset)>>> {
+    let path = context.dir.join(LEADER_EPOCH_FILE);
+    // Kafka creates the file empty, and writes it with the first epoch.
+    let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| !bytes.is_empty()) else {
+        return Ok(None);
+    };
+    let ParsedFile { value, fault } = text::epochs(&bytes);
+    if let Some(fault) = fault {
+        findings.push(
+            Finding::damage(path, fault, Remedy::RebuildEpochs).with_severity(context.severity_of_files()),
+        );
+    }
+    Ok(value)
+}
+
+fn check_snapshots(context: &Context, findings: &mut Findings) -> io::Result<()> {
+    for &offset in &context.snapshots {
+        let path = context.path(offset, Suffix::Snapshot);
+        // A running broker may have deleted it.
+        let Some(bytes) = read_bounded(&*context.disk, &path)? else { continue };
+        if let Err(why) = producer_snapshot::parse(&bytes) {
+            let finding = Finding::damage(path, why, Remedy::DropSnapshot).of(offset);
+            findings.push(finding.with_severity(context.severity_of_files()));
+        }
+    }
+    Ok(())
+}
+
+/// A clean shutdown leaves a producer snapshot at the log end offset. Without one, Kafka's next startup forgets the
+/// producers, and treats their next batches as out of order or new.
+fn check_last_snapshot(context: &Context, end: Offset, findings: &mut Findings) {
+    let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
+    if context.state == State::Clean && has_batches && context.snapshots.last() != Some(&end) {
+        let what = "the producer snapshot at the end of the log is missing";
+        let path = context.path(end, Suffix::Snapshot);
+        // A corrupt tail is already reported, and explains this.
+        if !findings.list().iter().any(|finding| matches!(finding.remedy, Remedy::Truncate)) {
+            findings.push(Finding::damage(path, what, Remedy::DropSnapshot).of(end));
+        }
+    }
+}
+
+fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
+    const ADVICE: &str =
+        "its records are lost in this directory; restore them from a backup or another replica";
+    if context.state == State::Running {
+        return;
+    }
+    let is_orphan = |base: &Offset| context.segments.binary_search_by_key(base, |one| one.base).is_err();
+    let orphans = names.indexes.iter().filter(|(base, _)| is_orphan(base));
+    let mut missing = BTreeSet::new();
+    for &(base, suffix) in orphans {
+        let finding = Finding::damage(
+            context.path(base, suffix),
+            "an index without its log",
+            Remedy::RenameToKept("its log is missing"),
+        );
+        findings.push(finding.with_severity(context.severity_of_files()));
+        missing.insert(base);
+    }
+    for base in missing {
+        // A kill during retention may leave indexes before the first segment.
+        let was_flushed =
+            base >= context.log_start && context.recovery_point.is_some_and(|point| point > base);
+        // No crash leaves a metadata log without any segment.
+        let is_all = context.is_metadata_log() && context.segments.is_empty();
+        // A segment is created before its indexes get entries.
+        let was_written = base >= context.log_start
+            && context.is_only_copy
+            && !context.is_compacted
+            && has_entries(&*context.disk, &context.path(base, Suffix::TimeIndex));
+        let severity =
+            if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
+        let path = context.path(base, Suffix::Log);
+        let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Manual(ADVICE));
+        findings.push(finding.of(base).with_severity(severity));
+    }
+}
+
+fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Findings) -> io::Result<()> {
+    let path = context.dir.join(PARTITION_METADATA_FILE);
+    let Some(partition) = &context.partition else { return Ok(()) };
+    let is_quorum = partition.topic.as_str() == METADATA_TOPIC;
+    let due = if is_quorum { Some(METADATA_TOPIC_ID) } else { known };
+    let remedy = due.map_or(Remedy::Nothing, Remedy::WriteTopicId);
+    let severity = context.severity_of_files();
+    let Some(bytes) = read_bounded(&*context.disk, &path)? else {
+        let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
+        if due.is_some() && has_batches {
+            findings.push(Finding::damage(path, "the topic's id is missing", remedy).with_severity(severity));
+        }
+        return Ok(());
+    };
+    let ParsedFile { value, fault } = text::topic_id(&bytes);
+    if let Some(fault) = fault {
+        findings.push(Finding::damage(&*path, fault, remedy.clone()).with_severity(severity));
+    }
+    if let (Some(found), Some(due)) = (value, due)
+        && found != due
+    {
+        // Startup would treat the directory as another topic's, and rename it as stray.
+        let what = format!("the topic's id is {found}, in the metadata log it is {due}");
+        findings.push(Finding::damage(path, what, remedy));
+    }
+    Ok(())
+}
+
+/// Splits a segment into units, at positions from its offset index.
+fn plan_units(context: &Context, slot: usize, units: &mut Vec<Unit>) -> io::Result<()> {
+    let SegmentFiles { base, bytes } = context.segments[slot];
+    let whole = Unit {
+        slot,
+        start: 0,
+        end: bytes,
+        file_end: bytes,
+        entries: (0, u64::MAX),
+        first_last_offset: None,
+        due: None,
+        skips_entries: false,
+    };
+    let index = if bytes < 2 * UNIT_BYTES {
+        None
+    } else {
+        OffsetEntries::open(&*context.disk, &context.path(base, Suffix::OffsetIndex), base)?
+    };
+    let Some(mut index) = index else {
+        units.push(whole);
+        return Ok(());
+    };
+    let mut unit = whole;
+    loop {
+        let goal = unit.start + UNIT_BYTES;
+        let cut = index.partition_point(|entry| entry.position < goal)?;
+        index.seek(cut);
+        let entry = index
+            .peek()?
+            .filter(|entry| entry.position + UNIT_BYTES / 2 < bytes && entry.position > unit.start);
+        let Some(entry) = entry else {
+            units.push(unit);
+            return Ok(());
+        };
+        let next = Unit {
+            start: entry.position,
+            entries: (cut, u64::MAX),
+            first_last_offset: Some(entry.offset),
+            ..unit.clone()
+        };
+        units.push(Unit { end: entry.position, entries: (unit.entries.0, cut), ..unit });
+        unit = next;
+    }
+}

@@ -1,0 +1,445 @@
+//! Merges the reports of a log's units in order, and runs the checks that need the whole log.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use klamm_storage::checkpoint::LEADER_EPOCH_FILE;
+use klamm_storage::disk::read_small;
+use klamm_storage::log_files::Suffix;
+use klamm_storage::producer_snapshot;
+use klamm_types::{LeaderEpoch, Offset};
+
+use super::context::{Context, State};
+use super::entries::TimeEntry;
+use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
+use super::producers::{End, Event, ProducerAnomaly, Producers};
+use super::transactions::{MarkerFindings, Transactions};
+use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
+
+#[derive(Debug, Default)]
+pub(super) struct Merger {
+    /// The next unit to merge. Reports of later units wait in `waiting`.
+    pub(super) next_unit: usize,
+    waiting: BTreeMap<usize, UnitReport>,
+    joined: MergeState,
+}
+
+#[derive(Debug, Default)]
+struct MergeState {
+    /// The segment and position where the last unit ended, and the next offset.
+    slot: usize,
+    stopped_at: u64,
+    next: Option<Offset>,
+    findings: Findings,
+    /// Findings that compaction would explain. They are reported only if the log was never cleaned.
+    unless_cleaned: Findings,
+    is_cleaned: bool,
+    /// Gaps between segments, by end offset, and the end of the last segment with signs of cleaning.
+    between: Vec<(Offset, Finding)>,
+    traces_to: Offset,
+    is_damaged: bool,
+    epochs: EpochTally,
+    /// The leader epochs of the producers' batches. After a crash, the checkpoint lacks those that were not flushed.
+    seen_epochs: Vec<(LeaderEpoch, Offset)>,
+    segment: SegmentTimes,
+    producers: Producers,
+    /// The history of every producer is known.
+    is_complete: bool,
+    transactions: Option<Transactions>,
+    counts: Counts,
+}
+
+/// The time index of the segment being merged.
+#[derive(Debug, Default)]
+struct SegmentTimes {
+    is_damaged: bool,
+    next_slot: u64,
+    largest_ms: Option<i64>,
+    last: Option<TimeEntry>,
+    has_index: bool,
+    is_unclosed: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct MergedLog {
+    pub(super) findings: Findings,
+    pub(super) end: Option<Offset>,
+    pub(super) counts: Counts,
+}
+
+impl Merger {
+    /// Adds a unit's report, and merges all reports that are now in order. A unit that started at the wrong position is
+    /// read again.
+    pub(super) fn take(
+        &mut self,
+        context: &Context,
+        units: &[Unit],
+        index: usize,
+        report: UnitReport,
+        buffers: &mut ScanBuffers,
+    ) -> io::Result<()> {
+        self.waiting.insert(index, report);
+        while let Some(report) = self.waiting.remove(&self.next_unit) {
+            let unit = &units[self.next_unit];
+            self.next_unit += 1;
+            let report = self.joined.placed(context, unit, report, buffers)?;
+            if let Some(report) = report {
+                self.joined.join(context, unit, report)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(&mut self, context: &Context) -> MergedLog {
+        std::mem::take(&mut self.joined).finish(context)
+    }
+}
+
+impl MergeState {
+    /// Returns the report if its unit started where the previous one ended. Otherwise reads the unit again from there.
+    fn placed(
+        &mut self,
+        context: &Context,
+        unit: &Unit,
+        report: UnitReport,
+        buffers: &mut ScanBuffers,
+    ) -> io::Result<Option<UnitReport>> {
+        if unit.is_first() || report.is_gone || (self.slot == unit.slot && self.stopped_at == unit.start) {
+            return Ok(Some(report));
+        }
+        if self.stopped_at >= unit.end {
+            return Ok(None);
+        }
+        let again = Unit {
+            start: self.stopped_at,
+            due: self.next,
+            skips_entries: self.segment.is_damaged,
+            ..unit.clone()
+        };
+        read_unit(context, &again, buffers, &|_| {}).map(Some)
+    }
+
+    fn join(&mut self, context: &Context, unit: &Unit, mut report: UnitReport) -> io::Result<()> {
+        if report.is_gone {
+            // Retention deleted the segment in the meantime.
+            self.next = None;
+            self.is_complete = false;
+            return Ok(());
+        }
+        if unit.is_first() {
+            self.begin_segment(context, unit)?;
+        }
+        self.chain(context, unit, &report);
+        self.slot = unit.slot;
+        self.stopped_at = report.stopped_at;
+        self.next = Some(report.next);
+        self.is_cleaned |= report.is_compacted;
+        // Data loss also leaves gaps and empty segments, so they are signs of cleaning only in a log known to be
+        // compacted.
+        let is_compacted = context.is_compacted || self.traces_to > Offset::ZERO;
+        let next_base = context.next_base(unit.slot);
+        let has_holes = !report.gaps.is_empty() || (unit.file_end == 0 && next_base.is_some());
+        if report.has_traces || (is_compacted && has_holes) {
+            self.traces_to = next_base.unwrap_or(Offset(i64::MAX));
+        }
+        self.is_damaged |= report.is_damaged;
+        self.segment.is_damaged |= report.is_damaged;
+        self.counts.add(&report.counts);
+        self.findings.append(std::mem::take(&mut report.findings));
+        let path = context.path(context.segments[unit.slot].base, Suffix::Log);
+        for (position, from, to) in report.gaps.drain(..) {
+            self.gap(&path, Some(position), from, to);
+        }
+        self.join_epochs(&mut report.epochs);
+        self.join_times(context, unit, &mut report);
+        self.follow(context, unit, std::mem::take(&mut report.events))?;
+        if unit.is_last() {
+            self.end_segment(context, unit)?;
+        }
+        Ok(())
+    }
+
+    fn begin_segment(&mut self, context: &Context, unit: &Unit) -> io::Result<()> {
+        self.segment = SegmentTimes::default();
+        let base = context.segments[unit.slot].base;
+        if unit.slot == 0 {
+            self.is_complete = base == Offset::ZERO;
+            if context.snapshots.contains(&base) {
+                let path = context.path(base, Suffix::Snapshot);
+                let bytes = read_small(&*context.disk, &path)?.unwrap_or_default();
+                if let Ok(entries) = producer_snapshot::parse(&bytes) {
+                    self.producers.begin_with(&entries);
+                    self.is_complete = true;
+                }
+            }
+            self.is_complete &= context.log_start <= base;
+        }
+        self.transactions = Transactions::open(context, unit.slot)?;
+        Ok(())
+    }
+
+    /// Checks that the unit's offsets continue those of the previous unit.
+    fn chain(&mut self, context: &Context, unit: &Unit, report: &UnitReport) {
+        let Some(next) = self.next else { return };
+        let path = context.path(context.segments[unit.slot].base, Suffix::Log);
+        if report.expected > next && unit.is_first() {
+            self.gap_before(context, unit.slot, next..report.expected);
+        } else if report.expected > next {
+            self.gap(&path, Some(unit.start), next, report.expected);
+        } else if report.expected < next {
+            let what = format!(
+                "it begins with offset {}, the segment before it ends with {}",
+                report.expected,
+                next + -1
+            );
+            self.findings
+                .push(Finding::damage(path, what, Remedy::NeedsOperator).at(unit.start).of(report.expected));
+        }
+    }
+
+    /// Reports missing offsets before the segment in `slot`: a segment is missing, or the previous one was truncated or
+    /// emptied.
+    fn gap_before(&mut self, context: &Context, slot: usize, missing: std::ops::Range<Offset>) {
+        let (from, last) = (missing.start, missing.end + -1);
+        let before = context.segments[slot.saturating_sub(1)];
+        let (path, what) = match before.bytes {
+            0 => (before.base, format!("it is empty: offsets {from} to {last} are missing")),
+            _ => (
+                context.segments[slot].base,
+                format!("offsets {from} to {last} are missing before this segment"),
+            ),
+        };
+        let what = format!("{what}, which compaction does not explain");
+        let remedy = Remedy::of_lost(missing.clone(), context.is_only_copy);
+        let finding = Finding::damage(context.path(path, Suffix::Log), what, remedy).at(0).of(from);
+        self.between.push((missing.end, finding));
+    }
+
+    fn gap(&mut self, path: &std::path::Path, position: Option<u64>, from: Offset, to: Offset) {
+        let what = format!("offsets {from} to {} are missing, in a log that was never compacted", to + -1);
+        let finding = Finding::damage(path, what, Remedy::Nothing).of(from);
+        self.unless_cleaned.push(position.map_or(finding.clone(), |position| finding.at(position)));
+    }
+
+    fn join_epochs(&mut self, unit: &mut EpochTally) {
+        let mine = &mut self.epochs;
+        mine.wrong += unit.wrong;
+        mine.first_wrong = mine.first_wrong.or(unit.first_wrong);
+        mine.blamed.append(&mut unit.blamed);
+        mine.blamed.truncate(FINDINGS_MAX);
+        // Across units, and then within this one.
+        unit.lowest.into_iter().for_each(|lowest| mine.note(lowest));
+        mine.went_back = mine.went_back.or(unit.went_back);
+        mine.highest = mine.highest.max(unit.highest);
+        mine.first = mine.first.or(unit.first);
+    }
+
+    fn join_times(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
+        let path = context.path(context.segments[unit.slot].base, Suffix::TimeIndex);
+        let severity = context.severity_of_index(unit.slot);
+        let mut anomaly = |what: &str| {
+            self.findings.push(Finding::damage(&*path, what, Remedy::RebuildIndex).with_severity(severity));
+        };
+        if let Some((from, to)) = report.index_check.time_slots {
+            if !unit.is_first()
+                && self.segment.has_index
+                && !self.segment.is_damaged
+                && from != self.segment.next_slot
+            {
+                anomaly("its entries are out of order");
+            }
+            self.segment.next_slot = to;
+            self.segment.has_index = true;
+        }
+        if let (Some(first), Some(largest)) = (report.index_check.first_time, self.segment.largest_ms)
+            && first.timestamp_ms <= largest
+            && !self.segment.is_damaged
+        {
+            anomaly("an entry has a timestamp that an earlier one reached already");
+        }
+        self.segment.last = report.index_check.last_time.or(self.segment.last);
+        self.segment.is_unclosed |= report.index_check.is_unclosed;
+        let unit_largest = Some(report.max_timestamp_ms).filter(|largest| *largest > i64::MIN);
+        self.segment.largest_ms = self.segment.largest_ms.max(unit_largest);
+        self.join_grouped(context, unit, report);
+    }
+
+    /// Before Kafka 4.1, followers wrote one entry per append, with the last offset of all its batches. Lookups work
+    /// with such entries, but a single one indicates corruption.
+    fn join_grouped(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
+        let Some(first) = report.index_check.first_grouped.take() else { return };
+        if report.index_check.grouped == 1 {
+            self.findings.push(first);
+            return;
+        }
+        let path = context.path(context.segments[unit.slot].base, Suffix::OffsetIndex);
+        let what = format!(
+            "{} entries stand for appends of several batches, as followers before Kafka 4.1 wrote them: look-ups work",
+            report.index_check.grouped
+        );
+        self.findings.push(Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(Severity::Note));
+    }
+
+    fn follow(&mut self, context: &Context, unit: &Unit, events: Vec<Event>) -> io::Result<()> {
+        let path = context.path(context.segments[unit.slot].base, Suffix::Log);
+        let epochs = context.epochs.as_deref().unwrap_or_default();
+        for event in events {
+            match event {
+                Event::Run(run) => {
+                    // After corrupt bytes, sequence gaps are expected.
+                    let anomaly =
+                        self.producers.run(&run).filter(|it| !self.may_follow_promotion(it, epochs));
+                    if let Some(anomaly) = anomaly.filter(|_| !self.is_damaged) {
+                        let finding = Finding::damage(&*path, anomaly.what, Remedy::Nothing);
+                        self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
+                    }
+                }
+                Event::Open { producer_id, offset, has_records } => {
+                    self.producers.opened(producer_id, offset, has_records);
+                    if let Some(transactions) = &mut self.transactions {
+                        let wrong = transactions.opened(producer_id, offset);
+                        wrong.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
+                    }
+                }
+                Event::End(end) => self.ended(&path, &end, epochs)?,
+                Event::Snapshot(offset) => self.snapshot(context, offset)?,
+                Event::Epoch(epoch, offset) => {
+                    if self.seen_epochs.last().is_none_or(|(last, _)| *last < epoch) {
+                        self.seen_epochs.push((epoch, offset));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn may_follow_promotion(&self, anomaly: &ProducerAnomaly, listed: &[(LeaderEpoch, Offset)]) -> bool {
+        anomaly.may_follow_promotion(listed) || anomaly.may_follow_promotion(&self.seen_epochs)
+    }
+
+    fn ended(
+        &mut self,
+        path: &std::path::Path,
+        end: &End,
+        epochs: &[(LeaderEpoch, Offset)],
+    ) -> io::Result<()> {
+        let (anomaly, aborted) = self.producers.ended(end);
+        if let Some(anomaly) = anomaly.filter(|it| !self.may_follow_promotion(it, epochs)) {
+            let finding = Finding::damage(path, anomaly.what, Remedy::Nothing);
+            self.unless_cleaned.push(finding.at(anomaly.position).of(anomaly.offset));
+        }
+        let (Some(aborted), Some(transactions)) = (aborted, &mut self.transactions) else { return Ok(()) };
+        let is_certain = self.is_complete && !self.is_damaged;
+        let reported = transactions.aborted(&aborted, is_certain)?;
+        self.report(reported);
+        Ok(())
+    }
+
+    fn report(&mut self, reported: MarkerFindings) {
+        reported.findings.into_iter().for_each(|finding| self.findings.push(finding));
+        reported.unless_cleaned.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
+    }
+
+    fn snapshot(&mut self, context: &Context, offset: Offset) -> io::Result<()> {
+        if !self.is_complete
+            || self.is_damaged
+            || context.segments.first().is_some_and(|first| first.base == offset)
+        {
+            return Ok(());
+        }
+        let path = context.path(offset, Suffix::Snapshot);
+        let bytes = read_small(&*context.disk, &path)?.unwrap_or_default();
+        // An unreadable snapshot was already reported with the partition's other files.
+        let Ok(entries) = producer_snapshot::parse(&bytes) else { return Ok(()) };
+        let first_base = context.segments.first().map_or(Offset::ZERO, |first| first.base);
+        if let Some(what) = self.producers.compare(&entries, first_base) {
+            let finding = Finding::damage(path, what, Remedy::DropSnapshot);
+            self.unless_cleaned.push(finding.of(offset).with_severity(context.severity_of_files()));
+        }
+        Ok(())
+    }
+
+    fn end_segment(&mut self, context: &Context, unit: &Unit) -> io::Result<()> {
+        let base = context.segments[unit.slot].base;
+        let times = &self.segment;
+        let is_closed = times.has_index && !times.is_unclosed;
+        let is_judged = is_closed && !times.is_damaged && context.is_flushed(unit.slot);
+        if let Some(largest) = times.largest_ms.filter(|largest| *largest > 0 && is_judged) {
+            let last = times.last.map(|last| last.timestamp_ms);
+            if last != Some(largest) {
+                let reported = last.map_or_else(|| "nothing".to_owned(), |last| last.to_string());
+                let what = format!(
+                    "its last entry has timestamp {reported}, the largest timestamp of the log is {largest}"
+                );
+                let path = context.path(base, Suffix::TimeIndex);
+                self.findings.push(Finding::damage(path, what, Remedy::RebuildIndex));
+            }
+        }
+        if let Some(mut transactions) = self.transactions.take() {
+            let left = transactions.left_over(context)?;
+            if !self.segment.is_damaged {
+                self.report(left);
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(mut self, context: &Context) -> MergedLog {
+        if !self.is_cleaned && !context.is_compacted {
+            self.findings.append(std::mem::take(&mut self.unless_cleaned));
+        }
+        for (end, finding) in std::mem::take(&mut self.between) {
+            match context.compaction.judge(end, self.traces_to) {
+                Some(Severity::Damage) => self.findings.push(finding),
+                // Do not fill a gap that the cleaner may have caused.
+                Some(severity) => {
+                    self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding });
+                }
+                None => {}
+            }
+        }
+        self.judge_epochs(context);
+        MergedLog { findings: self.findings, end: self.next, counts: self.counts }
+    }
+
+    fn judge_epochs(&mut self, context: &Context) {
+        let log_of = |offset: Offset| {
+            let slot = context.segments.partition_point(|segment| segment.base <= offset).saturating_sub(1);
+            context.path(context.segments[slot].base, Suffix::Log)
+        };
+        let epochs = std::mem::take(&mut self.epochs);
+        let checkpoint = context.dir.join(LEADER_EPOCH_FILE);
+        let is_blamed = epochs.wrong > 0 && epochs.blamed.len() as u64 == epochs.wrong;
+        if let Some(WrongEpoch { position, offset, found, .. }) = epochs.went_back.filter(|_| !is_blamed) {
+            let what = format!("its leader epoch is {found}, an earlier batch has a newer one");
+            let finding = Finding::damage(log_of(offset), what, Remedy::NeedsOperator);
+            self.findings.push(finding.at(position).of(offset));
+        }
+        let Some(first) = epochs.first_wrong else {
+            let lacks = context.is_whole && context.state == State::Clean && context.epochs.is_none();
+            if lacks && epochs.first.is_some_and(|first| first > LeaderEpoch::UNKNOWN) {
+                let what = "it is empty, but the batches have epochs";
+                self.findings.push(Finding::damage(checkpoint, what, Remedy::RebuildEpochs));
+            }
+            return;
+        };
+        if is_blamed {
+            for WrongEpoch { position, offset, found, listed } in epochs.blamed {
+                let due = listed.unwrap_or(LeaderEpoch::UNKNOWN);
+                let what = format!(
+                    "its leader epoch is {found}; {LEADER_EPOCH_FILE} and the batches around it have {due}"
+                );
+                let finding = Finding::damage(log_of(offset), what, Remedy::SetLeaderEpoch(due));
+                self.findings.push(finding.at(position).of(offset));
+            }
+            return;
+        }
+        let reported =
+            first.listed.map_or_else(|| "none, or more than one".to_owned(), |listed| listed.to_string());
+        let what = format!(
+            "{} batches have other epochs than it lists: the first, at offset {}, has epoch {}, listed is {reported}",
+            epochs.wrong, first.offset, first.found
+        );
+        self.findings.push(Finding::damage(checkpoint, what, Remedy::RebuildEpochs).of(first.offset));
+    }
+}

@@ -1,0 +1,253 @@
+//! `verify --repair`. It works like recovery at startup, except that it never drops an intact batch.
+//!
+//! The caller holds the directory's lock and has removed its clean shutdown file, so an interrupted repair is followed
+//! by recovery. Bytes to be removed are first copied to `.kept` files and synced. A corrupt batch between intact ones
+//! is removed alone, and an empty batch covers its offsets, as after compaction. Recovery itself then rebuilds the
+//! indexes, leader epochs and producer snapshots from the whole log.
+//!
+//! Offsets that an unreplicated partition has lost between segments or at either end also get empty batches. This
+//! accepts the loss, and the offsets are not reused.
+//!
+//! Not repaired are intact batches that overlap their neighbors (recovery would truncate them), offsets lost by one of
+//! several replicas, and gaps in the metadata log that no snapshot covers. A corrupt snapshot, `meta.properties` or
+//! `quorum-state` is repaired if another file has the same information; otherwise the finding advises the operator.
+
+mod edits;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_storage::checkpoint::{
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE,
+    render_offsets, render_partition_metadata,
+};
+use klamm_storage::disk::{Disk, read_small, replace_file};
+use klamm_storage::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
+use klamm_storage::{
+    DirKind, Log, LogDirContext, LogOptions, METADATA_TOPIC, OpenHints, PartitionDir, StorageError,
+};
+use klamm_types::{Offset, TopicPartition};
+
+use super::finding::{Finding, Remedy};
+use super::info::{DirectoryInfo, KnownMetadata};
+use super::log::LogOutcome;
+use super::text;
+
+/// One change that a repair made.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RepairAction {
+    pub file: PathBuf,
+    pub what: String,
+}
+
+impl RepairAction {
+    fn new(file: impl Into<PathBuf>, what: impl Into<String>) -> Self {
+        Self { file: file.into(), what: what.into() }
+    }
+}
+
+/// Repairs one partition as far as its findings allow. The directory must be named like a partition.
+pub fn repair_partition(
+    disk: &Arc<dyn Disk>,
+    dir: &Path,
+    findings: &[&Finding],
+    log: &LogOutcome,
+    info: Option<&DirectoryInfo>,
+    now_ms: i64,
+) -> Result<Vec<RepairAction>, StorageError> {
+    let Some(PartitionDir { partition, .. }) = PartitionDir::parse(dir) else {
+        return Ok(Vec::new());
+    };
+    if findings.iter().any(|finding| finding.remedy.blocks_repair()) || log.is_unrepairable() {
+        return Ok(Vec::new());
+    }
+    let done = repair_files(&**disk, dir, findings);
+    let mut done = done.map_err(StorageError::io("repair", dir))?;
+    let hints = OpenHints {
+        clean: false,
+        recovery_point: Offset::ZERO,
+        log_start_offset: (log.start > log.first_base.unwrap_or(log.start)).then_some(log.start),
+        high_watermark: info.and_then(|info| info.high_watermarks.as_ref()?.get(&partition).copied()),
+        cleaner_point: info.and_then(|info| info.cleaned.as_ref()?.get(&partition).copied()),
+        topic_id: None,
+    };
+    // Expiring producers is left to a running broker. `compact` makes recovery accept gaps between segments, because
+    // the batches after a gap are intact.
+    let options = LogOptions { producer_id_expiration_ms: i64::MAX, compact: true, ..LogOptions::default() };
+    let context = LogDirContext::new(Arc::clone(disk));
+    let (mut opened, recovered) = Log::open(&context, dir, partition, options, hints, now_ms)?;
+    opened.close_clean()?;
+    let what = format!(
+        "recovered up to offset {}: {} segments checked, their indexes rebuilt",
+        opened.log_end_offset(),
+        recovered.segments_checked
+    );
+    done.push(RepairAction::new(dir, what));
+    if let Some(fault) = recovered.fault {
+        done.push(RepairAction::new(
+            dir,
+            format!("{} bytes removed from the end: {fault}", recovered.bytes_truncated),
+        ));
+    }
+    Ok(done)
+}
+
+/// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
+fn repair_files(disk: &dyn Disk, dir: &Path, findings: &[&Finding]) -> io::Result<Vec<RepairAction>> {
+    let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
+        findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
+    let epochs = read_small(disk, &dir.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
+    let epochs = text::epochs(&epochs).value.unwrap_or_default();
+    let mut logs: BTreeMap<&Path, Vec<&Finding>> = BTreeMap::new();
+    for finding in &findings {
+        let is_log = finding.file.extension().is_some_and(|extension| extension == "log");
+        if is_log && finding.position.is_some() && finding.remedy.is_repairable() {
+            logs.entry(&finding.file).or_default().push(finding);
+        }
+    }
+    let mut done = Vec::new();
+    for (path, findings) in logs {
+        done.extend(edits::repair_log(disk, path, &findings, &epochs)?);
+    }
+    done.extend(replace_small_files(disk, &findings)?);
+    for gap in gaps {
+        if let Remedy::Fill { first, last } = gap.remedy {
+            done.extend(edits::fill(disk, dir, (first, last), &epochs)?);
+        }
+    }
+    Ok(done)
+}
+
+/// Repairs `meta.properties` and `bootstrap.checkpoint`.
+pub fn repair_directory_files(
+    disk: &dyn Disk,
+    directory: &Path,
+    findings: &[Finding],
+) -> Result<Vec<RepairAction>, StorageError> {
+    let is_own = |finding: &&Finding| {
+        finding.file.parent() == Some(directory)
+            && matches!(finding.remedy, Remedy::RenameToKept(_) | Remedy::WriteProperties(_))
+    };
+    let findings: Vec<&Finding> = findings.iter().filter(is_own).collect();
+    replace_small_files(disk, &findings).map_err(StorageError::io("repair", directory))
+}
+
+/// Renames corrupt small files to `.kept`. Recovery recreates them, except for the ids, which are written here.
+fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec<RepairAction>> {
+    let mut done = Vec::new();
+    let mut seen = BTreeSet::new();
+    for finding in findings.iter().filter(|finding| seen.insert(&finding.file)) {
+        let path = &finding.file;
+        match &finding.remedy {
+            Remedy::RebuildEpochs | Remedy::DropSnapshot => {
+                let what = match rename_to_kept(disk, path)? {
+                    Some(kept) => format!("rebuilt from the log; the old one is {}", kept.display()),
+                    None => "rebuilt from the log".to_owned(),
+                };
+                done.push(RepairAction::new(&**path, what));
+            }
+            Remedy::RenameToKept(_) => {
+                if let Some(kept) = rename_to_kept(disk, path)? {
+                    done.push(RepairAction::new(&**path, format!("moved to {}", kept.display())));
+                }
+            }
+            Remedy::WriteProperties(properties) => {
+                rename_to_kept(disk, path)?;
+                replace_file(disk, path, &properties.render())?;
+                done.push(RepairAction::new(&**path, "rewritten from the metadata log"));
+            }
+            Remedy::WriteTopicId(id) => {
+                rename_to_kept(disk, path)?;
+                replace_file(disk, path, &render_partition_metadata(*id))?;
+                done.push(RepairAction::new(&**path, format!("topic id {id} written")));
+            }
+            _ => {}
+        }
+    }
+    Ok(done)
+}
+
+/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs. Repaired logs, and all logs
+/// of a clean directory, are flushed up to their end offsets.
+pub fn repair_checkpoints(
+    disk: &dyn Disk,
+    info: &DirectoryInfo,
+    was_clean: bool,
+    findings: &[Finding],
+    logs: &[LogOutcome],
+    repaired: &BTreeSet<PathBuf>,
+    known: Option<&KnownMetadata>,
+) -> Result<Vec<RepairAction>, StorageError> {
+    let current: Vec<(&TopicPartition, &LogOutcome)> = logs
+        .iter()
+        .filter(|log| log.kind == DirKind::Current)
+        .filter_map(|log| Some((log.partition.as_ref()?, log)))
+        .filter(|(partition, _)| partition.topic.as_str() != METADATA_TOPIC)
+        .collect();
+    type Entry<'a> = &'a dyn Fn(&TopicPartition, &LogOutcome, Option<Offset>) -> Option<Offset>;
+    let is_flushed = |log: &LogOutcome| was_clean || repaired.contains(&log.dir);
+    let recovery_point = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
+        if is_flushed(log) { Some(log.end) } else { old.map(|old| old.min(log.end)) }
+    };
+    let high_watermark = |partition: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
+        let is_alone =
+            known.and_then(|known| known.partition(partition)).is_some_and(|known| known.assigned.len() == 1);
+        let fallback = was_clean.then_some(log.start);
+        if was_clean && is_alone {
+            Some(log.end)
+        } else {
+            old.or(fallback).map(|old| old.max(log.start).min(log.end))
+        }
+    };
+    let log_start = |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| {
+        if log.is_tiered {
+            return old;
+        }
+        let first_base = log.first_base.unwrap_or(Offset::ZERO);
+        let by_epochs = log.first_epoch_start.filter(|_| was_clean && old.is_some());
+        by_epochs.or(old).filter(|start| *start > first_base && *start <= log.end)
+    };
+    let cleaned =
+        |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| old.filter(|old| *old <= log.end);
+    let files: [(&str, &super::info::Offsets, Entry<'_>); 4] = [
+        (RECOVERY_POINT_FILE, &info.recovery_points, &recovery_point),
+        (HIGH_WATERMARK_FILE, &info.high_watermarks, &high_watermark),
+        (LOG_START_OFFSET_FILE, &info.log_starts, &log_start),
+        (CLEANER_OFFSET_FILE, &info.cleaned, &cleaned),
+    ];
+    let mut done = Vec::new();
+    for (name, old, entry) in files {
+        let path = info.path().join(name);
+        let old = old.clone().unwrap_or_default();
+        let mut fresh: BTreeMap<&TopicPartition, Offset> = current
+            .iter()
+            .filter_map(|(partition, log)| {
+                Some((*partition, entry(partition, log, old.get(partition).copied())?))
+            })
+            .collect();
+        // Retain the entries of missing partitions, as evidence that they existed.
+        let lost = known.iter().flat_map(|known| &known.missing).filter_map(|lost| old.get_key_value(lost));
+        fresh.extend(lost.map(|(partition, offset)| (partition, *offset)));
+        let is_same = fresh.len() == old.len()
+            && fresh.iter().all(|(partition, offset)| old.get(partition) == Some(offset));
+        let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);
+        if is_named || (!is_same && !repaired.is_empty()) {
+            done.push(rewrite_checkpoint(disk, &path, &render_offsets(fresh.into_iter()))?);
+        }
+    }
+    Ok(done)
+}
+
+/// Replaces a checkpoint, and saves the old one as a `.kept` file.
+fn rewrite_checkpoint(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<RepairAction, StorageError> {
+    let mut what = "rewritten".to_owned();
+    if let Some(old) = read_small(disk, path).map_err(StorageError::io("read", path))? {
+        let kept = suffixed(path, KEPT_SUFFIX);
+        replace_file(disk, &kept, &old).map_err(StorageError::io("replace", &kept))?;
+        what = format!("rewritten; the old one is {}", kept.display());
+    }
+    replace_file(disk, path, bytes).map_err(StorageError::io("replace", path))?;
+    Ok(RepairAction::new(path, what))
+}
