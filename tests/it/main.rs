@@ -55,6 +55,7 @@ mod metadata_records;
 mod metrics;
 mod mirror_command;
 mod mirror_topics;
+mod model;
 mod moves;
 mod older_clients;
 mod oracle;

@@ -1,0 +1,129 @@
+//! Generated histories of what users do, run with the real binary on real directories. After each step, every reader is
+//! compared with a model. `docs/internals/testing.md` has the variables, and how to add a command.
+
+mod check;
+mod damage;
+mod readers;
+mod segments;
+mod shell;
+mod state;
+mod steps;
+mod world;
+mod writers;
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::RangeInclusive;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngSeed, TestRunner};
+use proptest_state_machine::ReferenceStateMachine;
+
+use check::Fault;
+use steps::{Plan, Step};
+use world::World;
+
+const STEPS: RangeInclusive<usize> = 8..=20;
+const SAMPLE_SEED: u64 = 1;
+const SAMPLE_CASES: u64 = 4;
+const LONG_RUN_MINUTES: u64 = 10;
+const SHRINKING_SECONDS: u64 = 180;
+
+struct Failure {
+    fault: Fault,
+    script: String,
+    steps_run: usize,
+    /// Failures with the same title count as one.
+    title: String,
+}
+
+fn variable(name: &str) -> Option<u64> {
+    Some(std::env::var(name).ok()?.parse().unwrap_or_else(|_| panic!("{name} is not a number")))
+}
+
+fn binary() -> PathBuf {
+    let path = std::env::var("KLAMM").ok().or(option_env!("CARGO_BIN_EXE_klamm").map(str::to_owned));
+    Path::new(&path.expect("KLAMM names the binary")).canonicalize().expect("the binary exists")
+}
+
+/// The name of an enum's variant.
+fn variant(value: &impl Debug) -> String {
+    format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect()
+}
+
+fn run(steps: &[Step], only_reader: Option<&str>) -> Option<Failure> {
+    let mut world = World::new(&binary(), only_reader);
+    let (index, fault) =
+        steps.iter().enumerate().find_map(|(index, step)| Some((index, world.step(step).err()?)))?;
+    let harm = world.saved.last().map_or(String::new(), |saved| format!(" with {}", variant(&saved.harm)));
+    let title = format!("after {}{harm}: {}", variant(&steps[index]), fault.summary());
+    Some(Failure { fault, script: world.shell.script(), steps_run: index + 1, title })
+}
+
+/// Runs the history of a seed. A failure is shrunk, unless one with its title is among those `known`.
+fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
+    let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
+    let mut tree = Plan::sequential_strategy(STEPS).new_tree(&mut runner).unwrap();
+    let (_, steps, seen) = tree.current();
+    let mut failure = run(&steps, std::env::var("KLAMM_MODEL_READER").ok().as_deref())?;
+    if known.contains_key(&failure.title) {
+        return Some(failure);
+    }
+    // The library first drops the steps that were not reached.
+    seen.unwrap().store(failure.steps_run, Ordering::SeqCst);
+    let seconds = variable("KLAMM_MODEL_SHRINK_SECONDS").unwrap_or(SHRINKING_SECONDS);
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    let mut has_candidate = tree.simplify();
+    while has_candidate && Instant::now() < deadline {
+        let only_reader = Some(failure.fault.reader.unwrap_or_default());
+        has_candidate =
+            match run(&tree.current().1, only_reader).filter(|smaller| smaller.title == failure.title) {
+                Some(smaller) => {
+                    failure = smaller;
+                    tree.simplify()
+                }
+                None => tree.complicate() || tree.simplify(),
+            };
+    }
+    Some(failure)
+}
+
+/// Runs the histories of consecutive seeds. It continues after a failure, because one fault would hide all others.
+fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
+    eprintln!("KLAMM_SEED={first_seed}");
+    let started = Instant::now();
+    let mut failed = BTreeMap::<String, Vec<u64>>::new();
+    let mut count = 0;
+    for seed in (first_seed..).take(cases as usize).take_while(|_| started.elapsed() < duration) {
+        count += 1;
+        let Some(Failure { fault, script, title, .. }) = run_case(seed, &failed) else { continue };
+        eprintln!("FAILED with KLAMM_SEED={seed} KLAMM_MODEL_CASES=1, {title}");
+        let seeds = failed.entry(title).or_default();
+        if seeds.is_empty() {
+            let details: String = fault.details.lines().map(|line| format!("# {line}\n")).collect();
+            eprintln!("{script}{details}");
+        }
+        seeds.push(seed);
+    }
+    eprintln!("{count} histories in {} s", started.elapsed().as_secs());
+    assert!(failed.is_empty(), "the faults and their seeds: {failed:?}");
+}
+
+#[test]
+#[ignore = "readers do not warn of open transactions yet, and the transactions command takes no -d"]
+fn no_record_is_lost_or_hidden_in_a_sample_of_histories() {
+    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(SAMPLE_CASES);
+    run_cases(variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED), cases, Duration::MAX);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn no_record_is_lost_or_hidden_in_a_long_run() {
+    let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    let minutes = variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES);
+    let cases = variable("KLAMM_MODEL_CASES").unwrap_or(u64::MAX);
+    run_cases(variable("KLAMM_SEED").unwrap_or_else(now), cases, Duration::from_secs(minutes * 60));
+}

@@ -1,0 +1,246 @@
+//! The readers that run after each step.
+
+use super::check::{FORMAT, Fault, Reading, check_verify};
+use super::shell::Output;
+use super::state::{Model, Outcome, Record};
+use super::steps::{KEYS, Name, Route, TOPICS};
+use super::world::{TIMEOUT, World, broker_settings};
+
+/// Commands that print a whole topic from its files. The model learns from the first what retention and compaction have done.
+const WHOLE_TOPIC: &[(Name, &str)] = &[
+    ("consume", "consume TOPIC -e -d DIR"),
+    ("consume --skip-damaged", "consume TOPIC --skip-damaged -d DIR"),
+    ("consume PATH", "consume DIR/TOPIC-?"),
+    ("tail", "tail TOPIC -n 100000 -e -d DIR"),
+    ("dump-segment", "dump-segment TOPIC -d DIR"),
+];
+
+const TAIL_COUNT: usize = 2;
+const EXIT_NO_SUCH_KEY: i32 = 4;
+
+fn is_from(record: &Record, first: i64) -> bool {
+    record.is_in(&(first..i64::MAX))
+}
+
+impl World {
+    pub fn check(&mut self) -> Result<(), Fault> {
+        if !self.has_directory() {
+            return Ok(());
+        }
+        let mut model = self.model.clone();
+        self.read_files(&mut model)?;
+        // After a kill, the next start may complete a deletion that is half done.
+        if self.is_shut_down_cleanly() {
+            self.model = model;
+            self.note_synced_ends();
+        }
+        self.reader("consume -g", Self::read_in_new_group)?;
+        self.reader("consume -b", Self::fetch)
+    }
+
+    fn note_synced_ends(&mut self) {
+        for (name, topic) in self.model.topics.clone() {
+            for partition in
+                (0..topic.partitions.len()).filter(|index| topic.partitions[*index].damages.is_empty())
+            {
+                let end = self.segments(name, partition).last().map_or(0, |segment| segment.offsets().end);
+                self.model.partition(name, partition).synced_end = end;
+            }
+        }
+    }
+
+    /// Runs a reader. Its commands stay in the script only if it fails.
+    fn reader(&mut self, name: Name, read: impl FnOnce(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
+        if name != WHOLE_TOPIC[0].0 && self.only_reader.as_ref().is_some_and(|only| only != name) {
+            return Ok(());
+        }
+        let length = self.shell.script_length();
+        read(self).map_err(|fault| Fault { reader: Some(name), ..fault })?;
+        self.shell.truncate_script(length);
+        Ok(())
+    }
+
+    fn read(&mut self, topic: Name, command: &str) -> Result<Reading, Fault> {
+        Reading::parse(topic, self.shell.run(&format!("klamm {command} {FORMAT}"))?)
+    }
+
+    /// Runs the readers that need no other process and change nothing.
+    pub fn read_files(&mut self, model: &mut Model) -> Result<(), Fault> {
+        for topic in TOPICS {
+            if !model.topics.contains_key(topic) {
+                continue;
+            }
+            for (name, command) in WHOLE_TOPIC {
+                self.reader(name, |world| {
+                    let reading = world
+                        .read(topic, &command.replace("TOPIC", topic).replace("DIR", &world.directory))?;
+                    reading.check(&model.topics[topic], |_, _| true)?;
+                    if world.is_idle() && *name == WHOLE_TOPIC[0].0 {
+                        reading.teach(model.topics.get_mut(topic).unwrap())?;
+                    }
+                    Ok(())
+                })?;
+            }
+            for partition in 0..model.topics[topic].partitions.len() {
+                self.reader("tail -n 2", |world| world.read_tail(model, topic, partition))?;
+                let records = &model.topics[topic].partitions[partition].records;
+                for key in KEYS.into_iter().filter(|key| records.iter().any(|record| record.key == *key)) {
+                    self.reader("get", |world| world.get(model, topic, partition, key))?;
+                }
+            }
+        }
+        self.reader("verify", |world| {
+            check_verify(model, &world.shell.run(&format!("klamm verify {}", world.directory))?)
+        })?;
+        self.reader("topics list", |world| world.list_topics(model))?;
+        self.reader("the directory with the old name", Self::read_successors)
+    }
+
+    fn read_tail(&mut self, model: &Model, topic: Name, partition: usize) -> Result<(), Fault> {
+        let reading =
+            self.read(topic, &format!("tail {topic}:{partition} -n {TAIL_COUNT} -e -d {}", self.directory))?;
+        let first = reading.first(partition).filter(|_| reading.count() == TAIL_COUNT).unwrap_or(0);
+        reading.check(&model.topics[topic], |number, record| number == partition && is_from(record, first))
+    }
+
+    fn get(&mut self, model: &Model, topic: Name, partition: usize, key: Name) -> Result<(), Fault> {
+        let known = &model.topics[topic];
+        let command = format!("get {topic}:{partition} {key} -d {}", self.directory);
+        let mut read = |command: &str| {
+            let mut reading = self.read(topic, command)?;
+            if reading.output.code == EXIT_NO_SUCH_KEY {
+                reading.output.code = 0;
+            }
+            Ok(reading)
+        };
+        let has_key = |number, record: &Record| number == partition && record.key == key;
+        read(&format!("{command} --all"))?.check(known, has_key)?;
+        // No value is the right answer if the newest record is a tombstone.
+        let records = &known.partitions[partition].records;
+        let is_tombstone = |it: &&Record| {
+            it.key == key
+                && it.value.is_empty()
+                && matches!(it.outcome, Outcome::Committed | Outcome::Unknown)
+        };
+        let tombstone =
+            records.iter().rfind(is_tombstone).map(|record| record.offset.unwrap_or(i64::MAX - 1) + 1);
+        let newest = read(&command)?;
+        let first = newest.first(partition).or(tombstone).unwrap_or(0);
+        newest.check(known, |number, record| has_key(number, record) && is_from(record, first))
+    }
+
+    fn list_topics(&mut self, model: &Model) -> Result<(), Fault> {
+        let output = self.must(&format!("klamm topics list -d {}", self.directory))?;
+        if output.stdout.lines().eq(model.topics.keys().copied()) {
+            return Ok(());
+        }
+        Err(Fault::new("a topic is missing, or a deleted one appears", &output))
+    }
+
+    fn read_successors(&mut self) -> Result<(), Fault> {
+        for directory in self.successors.clone() {
+            let output = self
+                .shell
+                .run(&format!("klamm verify -q {directory} >&2 && klamm consume a -e -d {directory}"))?;
+            if output.code != 0 || output.stdout != "successor\n" {
+                return Err(Fault::new("a writer of the renamed directory has changed it", &output));
+            }
+        }
+        Ok(())
+    }
+
+    /// The directory for a reader that writes: a copy, so that the next step finds the damage and the leftovers of a kill as
+    /// they are. A directory that is in use cannot be copied, and has been recovered anyway.
+    fn expendable_directory(&mut self) -> Result<String, Fault> {
+        if !self.is_idle() {
+            return Ok(self.directory.clone());
+        }
+        self.must(&format!("rm -rf copy; cp -a {} copy", self.directory))?;
+        Ok("copy".to_owned())
+    }
+
+    fn read_in_new_group(&mut self) -> Result<(), Fault> {
+        let mut model = self.model.clone();
+        model.allow_housekeeping();
+        let directory = self.expendable_directory()?;
+        for (name, topic) in &model.topics {
+            let command = format!("consume {name} -g reader --commit never -e -d {directory} {TIMEOUT}");
+            self.read(name, &command)?.check(topic, |_, _| true)?;
+        }
+        Ok(())
+    }
+
+    /// Reads from the running broker, or else from one that serves a copy.
+    fn fetch(&mut self) -> Result<(), Fault> {
+        if self.model.is_served {
+            return self.fetch_from("broker", &self.model.clone());
+        }
+        if !self.is_idle() || self.model.topics.is_empty() {
+            return Ok(());
+        }
+        let mut model = Model { is_served: true, ..self.model.clone() };
+        model.allow_housekeeping();
+        let directory = self.expendable_directory()?;
+        let flags: String =
+            broker_settings(&model.file_defaults).iter().map(|pair| format!(" --set {pair}")).collect();
+        self.start_broker("second", &directory, &flags)?;
+        self.fetch_from("second", &model)?;
+        self.shell.run("kill -9 $second; wait $second").map(drop)
+    }
+
+    fn fetch_from(&mut self, broker: &str, model: &Model) -> Result<(), Fault> {
+        for (name, topic) in &model.topics {
+            let mut reading =
+                self.read(name, &format!("consume {name} -e -b ${broker}_address {TIMEOUT}"))?;
+            self.add_broker_log(broker, &mut reading);
+            reading.check(topic, |_, _| true)?;
+        }
+        Ok(())
+    }
+
+    /// The protocol cannot tell a consumer that a gap is damage, so the broker's log speaks for it.
+    fn add_broker_log(&self, broker: &str, reading: &mut Reading) {
+        let is_damaged = self.model.topics[reading.topic].partitions.iter().any(|it| !it.damages.is_empty());
+        let log = self.shell.read(&format!("{broker}.log"));
+        let errors: Vec<&str> =
+            log.lines().filter(|line| line.contains("ERROR") || line.contains("WARN")).collect();
+        if is_damaged && reading.output.code == 0 && !errors.is_empty() {
+            let stderr = format!("{}{}\n", reading.output.stderr, errors.join("\n"));
+            reading.output = Output { code: 3, stderr, ..reading.output.clone() };
+        }
+    }
+
+    /// The step in which a group continues where it has stopped.
+    pub fn consume_in_group(&mut self, topic: Name, count: Option<usize>, route: Route) -> Result<(), Fault> {
+        if !self.model.topics.contains_key(topic) {
+            return Ok(());
+        }
+        self.model.allow_housekeeping();
+        let group = self.group.clone();
+        let limit = count.map_or(String::new(), |count| format!(" -c {count}"));
+        let mut reading =
+            self.read(topic, &format!("consume {topic} -g {group} -e{limit} {}", self.target(route)))?;
+        if self.model.is_served {
+            self.add_broker_log("broker", &mut reading);
+        }
+        let known = self.model.topics.get_mut(topic).unwrap();
+        let starts: Vec<i64> =
+            known.partitions.iter().map(|it| it.groups.get(&group).copied().unwrap_or(0)).collect();
+        let is_cut_short = count == Some(reading.count());
+        let end = |number| if is_cut_short { reading.last(number).unwrap_or(-1) } else { i64::MAX };
+        reading.check(known, |number, record| record.is_in(&(starts[number]..end(number))))?;
+        for (number, partition) in known.partitions.iter_mut().enumerate() {
+            if reading.first(number).is_some_and(|first| first < starts[number]) {
+                return Err(reading.fault("a group gets a record again"));
+            }
+            partition
+                .groups
+                .insert(group.clone(), reading.last(number).map_or(starts[number], |last| last + 1));
+        }
+        // Where a group stands after it has met damage is not specified.
+        if reading.output.code != 0 {
+            self.group = format!("g{}", self.take_numbers(1));
+        }
+        Ok(())
+    }
+}

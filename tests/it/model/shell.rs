@@ -1,0 +1,132 @@
+//! The bash that runs a history. Every step is a line of shell, so the script of a failure is what was run.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+use std::thread;
+use std::time::Duration;
+
+use tempfile::TempDir;
+
+use super::check::Fault;
+
+/// After this, a command counts as hanging. Nothing that passes depends on it.
+pub const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Starts a background command: bash would have it ignore SIGINT, and it must not hold the input of a writer open.
+pub const BACKGROUND: &str = "env --default-signal 3>&- 4>&-";
+
+const PRELUDE: &str = r#"ulimit -c 0; trap 'kill -9 $(jobs -p) 2> /dev/null' EXIT
+await() { until eval "$2"; do kill -0 "$1" 2> /dev/null || { eval "$2"; return; }; sleep 0.03; done; }"#;
+
+#[derive(Clone, Debug)]
+pub struct Output {
+    pub code: i32,
+    pub stdout: String,
+    pub stderr: String,
+}
+
+pub struct Shell {
+    bash: Child,
+    /// Kills the process group when its input closes, so that nothing outlives a test that is killed.
+    guard: Child,
+    codes: Receiver<String>,
+    binary: PathBuf,
+    script: Vec<String>,
+    home: TempDir,
+}
+
+impl Shell {
+    pub fn start(binary: &Path) -> Self {
+        let home = tempfile::tempdir().unwrap();
+        fs::create_dir(home.path().join("bin")).unwrap();
+        std::os::unix::fs::symlink(binary, home.path().join("bin/klamm")).unwrap();
+        let guard = Command::new("bash")
+            .args(["-c", "read; kill -9 0"])
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut bash = Command::new("bash")
+            .current_dir(home.path())
+            .env_clear()
+            .env("PATH", format!("{}/bin:{}", home.path().display(), std::env::var("PATH").unwrap()))
+            .env("HOME", home.path())
+            .process_group(guard.id() as i32)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        writeln!(bash.stdin.as_ref().unwrap(), "{PRELUDE}").unwrap();
+        let (sender, codes) = channel();
+        let lines = BufReader::new(bash.stdout.take().unwrap()).lines();
+        thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
+        Self { bash, guard, codes, binary: binary.to_owned(), script: Vec::new(), home }
+    }
+
+    pub fn path(&self, relative: &str) -> PathBuf {
+        self.home.path().join(relative)
+    }
+
+    /// The text of a file; empty if there is none.
+    pub fn read(&self, relative: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.path(relative)).unwrap_or_default()).into_owned()
+    }
+
+    /// Runs a line, and adds it to the script.
+    pub fn run(&mut self, line: &str) -> Result<Output, Fault> {
+        self.script.push(line.to_owned());
+        writeln!(self.bash.stdin.as_ref().unwrap(), "{{ {line}\n}} < /dev/null > stdout 2> stderr; echo $?")
+            .unwrap();
+        let code = self.codes.recv_timeout(PATIENCE).ok().map(|code| code.parse().unwrap());
+        let output =
+            Output { code: code.unwrap_or(-1), stdout: self.read("stdout"), stderr: self.read("stderr") };
+        match code {
+            Some(_) => Ok(output),
+            None => Err(Fault::new("a command does not end", &output)),
+        }
+    }
+
+    /// Runs a line that changes nothing, and keeps it in the script only if it hangs.
+    pub fn query(&mut self, line: &str) -> Result<Output, Fault> {
+        let output = self.run(line)?;
+        self.script.pop();
+        Ok(output)
+    }
+
+    /// Adds a line to the script without running it.
+    pub fn note(&mut self, line: &str) {
+        self.script.push(line.to_owned());
+    }
+
+    pub fn script_length(&self) -> usize {
+        self.script.len()
+    }
+
+    /// Removes the lines of a reader that passed and changed nothing.
+    pub fn truncate_script(&mut self, length: usize) {
+        self.script.truncate(length);
+    }
+
+    pub fn script(&self) -> String {
+        let binary = self.binary.display();
+        let setup = format!(
+            r#"cd "$(mktemp -d)"; mkdir bin; ln -s "${{KLAMM:-{binary}}}" bin/klamm; PATH=$PWD/bin:$PATH"#
+        );
+        let lines = self.script.join("\n");
+        let prelude = if lines.contains(BACKGROUND) { format!("{PRELUDE}\n") } else { String::new() };
+        format!("#!/bin/bash\n{setup}\n{prelude}{lines}\n")
+    }
+}
+
+impl Drop for Shell {
+    fn drop(&mut self) {
+        // Waiting closes the input first.
+        let _ = self.guard.wait();
+        let _ = self.bash.wait();
+    }
+}
