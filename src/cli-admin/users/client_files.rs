@@ -1,7 +1,6 @@
 //! `--client-files`: writes a user's credentials into the properties files that `serve --user` writes too.
 
 use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
@@ -12,7 +11,7 @@ use klamm_client::files::{ClientCertificate, ClientEndpoints, ClientFiles, Clien
 use klamm_config::SecurityProtocol;
 use klamm_security::Mechanism;
 use klamm_security::scram::Hash;
-use klamm_storage::disk::replace_with_mode;
+use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
 
 /// Files that can be written once the user has the password. They have the address and the trusted certificates of this
 /// command's own connection, and never its credentials.
@@ -50,7 +49,7 @@ impl Planned {
                 or a control character, and the name no slash",
             ));
         }
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        let created = create_dir_with_mode(folder, 0o700);
         created.with_context(|| format!("cannot create {}", folder.display()))?;
         let has_tls = config.client.tls.is_some();
         let trusted = if has_tls { config.trusted_certificates()? } else { None };

@@ -19,7 +19,6 @@ mod users;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 use std::time::Duration;
@@ -38,7 +37,7 @@ use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
     NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
-use klamm_storage::disk::{replace_with_mode, return_large_allocations};
+use klamm_storage::disk::{create_dir_with_mode, replace_with_mode, return_large_allocations};
 use klamm_types::{TopicName, parse_duration};
 pub(crate) use review::review;
 use topics::TopicArgs;
@@ -273,9 +272,7 @@ fn prepare(
 /// Creates log directories that only their owner can read, because the metadata log holds the users' credentials.
 fn make_private<'a>(folders: impl Iterator<Item = &'a PathBuf>) {
     for folder in folders.filter(|folder| !folder.exists()) {
-        let made = folder.parent().map_or(Ok(()), fs::create_dir_all);
-        let made = made.and_then(|()| fs::DirBuilder::new().mode(0o700).create(folder));
-        if let Err(error) = made {
+        if let Err(error) = create_dir_with_mode(folder, 0o700) {
             // Opening the directory reports the error.
             tracing::debug!("cannot create {}: {error}", folder.display());
         }

@@ -9,7 +9,7 @@ use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
 };
-use klamm_storage::disk::{Disk, read_small};
+use klamm_storage::disk::{Disk, is_failure_list, read_small};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use super::context::State;
@@ -267,7 +267,7 @@ impl DirectoryInfo {
         let path = self.path.join(LOCK_FILE);
         let Some(stat) = disk.stat(&path)? else { return Ok(()) };
         self.files += 1;
-        if stat.len > 0 {
+        if stat.len > 0 && !read_small(disk, &path)?.is_some_and(|bytes| is_failure_list(&bytes)) {
             let what = format!("it has {} bytes, and should be empty", stat.len);
             self.findings
                 .push(Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(self.severity()));

@@ -21,7 +21,7 @@ use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
-use klamm_storage::disk::{create_secret_file, replace_with_mode};
+use klamm_storage::disk::{create_dir_with_mode, create_secret_file, replace_with_mode};
 use klamm_types::{Clock as _, SystemClock};
 use nix::ifaddrs::getifaddrs;
 use thiserror::Error;
@@ -98,7 +98,7 @@ impl BootstrapCertificates {
         let known = fs::read_to_string(node).unwrap_or_default();
         if !authority.still_holds(&known, &hosts, now_ms) {
             if let Some(folder) = node.parent() {
-                fs::create_dir_all(folder).map_err(at(folder))?;
+                create_dir_with_mode(folder, 0o777).map_err(at(folder))?;
             }
             replace_with_mode(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
@@ -144,7 +144,7 @@ impl BootstrapCertificates {
     /// Reads `authority.pem`, and creates it if it is missing. If several nodes race to create it, the first one wins.
     fn authority_text(&self, now_ms: i64) -> Result<String, BootstrapCertificatesError> {
         let path = self.folder.join("authority.pem");
-        fs::create_dir_all(&self.folder).map_err(at(&self.folder))?;
+        create_dir_with_mode(&self.folder, 0o777).map_err(at(&self.folder))?;
         if !path.exists() {
             // The secret comes first, so that a node which finds the authority finds both.
             let secret = self.folder.join(secret::FILE);

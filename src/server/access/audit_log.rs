@@ -9,9 +9,7 @@
 //! `{"time":…,"lost":17}`.
 
 use std::fmt;
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +18,7 @@ use jiff::Timestamp;
 use klamm_metadata::audit::{self, Action, AuditSink};
 use klamm_protocol::ApiKey;
 use klamm_security::authorization::{Operation, ResourceType, Rule};
+use klamm_storage::disk::open_private_log;
 use klamm_types::{Clock, SystemClock, TopicName, task};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
@@ -231,8 +230,8 @@ fn cut(text: &mut Vec<u8>, bytes_max: usize) -> Vec<u8> {
 
 /// Reopens the file for each write, so that it can be rotated by renaming. A partial line is truncated away.
 fn append(path: &Path, text: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
-    let before = fs::metadata(path)?;
+    let mut file = open_private_log(path)?;
+    let before = file.metadata()?;
     file.write_all(text).inspect_err(|_| {
         if before.is_file() {
             // If this fails, the retry duplicates the partial write.
@@ -282,6 +281,8 @@ fn time(clock: &dyn Clock) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use std::net::IpAddr;
 
     use klamm_security::authorization::Requester;

@@ -377,7 +377,7 @@ impl LogDirectories {
         // As in Apache Kafka, a metadata-only directory gets no clean shutdown file: a later run of Kafka would not
         // remove it.
         let is_clean = |directory: &&Arc<LogDirectory>| match self.is_metadata_only(directory) {
-            true => directory.health().failure().is_none(),
+            true => directory.health().check_segments().is_ok(),
             false => directory.mark_clean(broker_epoch).unwrap_or_default(),
         };
         self.directories.iter().filter(is_clean).count()

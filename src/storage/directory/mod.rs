@@ -127,7 +127,7 @@ impl LogDirectory {
     }
 
     #[must_use]
-    pub fn health(&self) -> &DirectoryHealth {
+    pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health
     }
 
@@ -315,7 +315,7 @@ impl LogDirectory {
     /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
     /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
     pub fn mark_clean(&self, broker_epoch: i64) -> Result<bool, StorageError> {
-        if self.health.failure().is_some() || self.unopened.load(Ordering::Relaxed) > 0 {
+        if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
         }
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);

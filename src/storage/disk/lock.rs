@@ -14,9 +14,12 @@ use std::sync::{Arc, OnceLock};
 use nix::fcntl::{FallocateFlags, FcntlArg, fallocate, fcntl};
 use nix::libc;
 use parking_lot::Mutex;
+use rustix::fs::OFlags;
 use thiserror::Error;
 
-use super::owner::{self, Owner};
+use super::failures;
+use super::location::{Location, OpenDirectory};
+use super::owner::NewEntry;
 use crate::checkpoint::LOCK_FILE;
 
 #[derive(Debug, Error)]
@@ -52,8 +55,7 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
 /// Called with the directory by [`DiskLock::claim`]. The returned value is dropped before the lock is released.
 pub type OnClaim = dyn Fn(&Path) -> Option<Box<dyn Send + Sync>> + Send + Sync;
 
-/// The held lock files, each with the owner for new files in its directory tree.
-type HeldLocks = Arc<Mutex<Vec<(PathBuf, Option<Owner>)>>>;
+type HeldLocks = Arc<Mutex<Vec<(PathBuf, Arc<fs::File>)>>>;
 
 /// The locks that were taken through one disk.
 #[derive(Default)]
@@ -76,8 +78,10 @@ impl Locks {
     pub(super) fn take(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         let failed = |source| LockError::Io { path: path.to_owned(), source };
         let directory = path.parent().unwrap_or(path);
-        let owner = Owner::to_keep(directory);
-        let file = owner::open_or_create(read_and_write(), path, owner).map_err(failed)?;
+        let kept = OpenDirectory::keep(directory).map_err(failed)?;
+        let file =
+            Location::to_write(path).and_then(|location| location.create(OFlags::RDWR, NewEntry::File));
+        let file = Arc::new(file.map_err(failed)?);
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))) {
             Ok(_) if Mark::exists(directory, Mark::HELD) => {
                 unlock(&file);
@@ -85,7 +89,7 @@ impl Locks {
             }
             Ok(_) => {
                 let mark = Mark::set(directory, Mark::HELD);
-                self.held.lock().push((path.to_owned(), owner));
+                self.held.lock().push((path.to_owned(), Arc::clone(&file)));
                 let (held, on_claim) = (Arc::clone(&self.held), self.on_claim.clone());
                 Ok(Box::new(RealLock {
                     file,
@@ -94,6 +98,7 @@ impl Locks {
                     held,
                     on_claim,
                     companion: OnceLock::new(),
+                    _kept: kept,
                 }))
             }
             Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
@@ -110,29 +115,33 @@ impl Locks {
         if path.parent().is_some_and(|directory| Mark::exists(directory, Mark::HELD)) {
             return Ok(true);
         }
-        match fs::File::open(path) {
+        match Location::to_read(path).open(OFlags::RDONLY) {
             Ok(file) => Ok(conflicting_pid(&file, whole_file(libc::F_WRLCK))?.is_some()),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// The owner for a new file at `path`, if it differs from this process's user.
-    pub(super) fn owner_for(&self, path: &Path) -> Option<Owner> {
-        let held = self.held.lock();
-        let is_below = |lock: &Path| lock.parent().is_some_and(|directory| path.starts_with(directory));
-        held.iter().find_map(|(lock, owner)| owner.filter(|_| is_below(lock)))
+    /// A command watches only the directory that it was given, so the failure is recorded in all of them.
+    pub(super) fn record_failure(&self, why: &str) {
+        for (path, file) in &*self.held.lock() {
+            if let Err(error) = failures::record(file, path, why) {
+                tracing::error!("cannot tell other commands of the failure: {}: {error}", path.display());
+            }
+        }
     }
 }
 
 struct RealLock {
-    file: fs::File,
+    file: Arc<fs::File>,
     mark: Option<Mark>,
     path: PathBuf,
     held: HeldLocks,
     on_claim: Option<Arc<OnClaim>>,
     /// The value that `on_claim` returned.
     companion: OnceLock<Option<Box<dyn Send + Sync>>>,
+    /// The holder must write only the directory that it has locked.
+    _kept: Arc<OpenDirectory>,
 }
 
 impl fmt::Debug for RealLock {
@@ -156,7 +165,7 @@ impl DiskLock for RealLock {
 
     fn reserve_space(&self, bytes: u64) -> io::Result<()> {
         if bytes == 0 {
-            return self.file.set_len(0);
+            return self.file.set_len(self.file.metadata()?.len());
         }
         let len = i64::try_from(bytes).map_err(io::Error::other)?;
         Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
@@ -183,7 +192,8 @@ pub struct LockFile {
 impl LockFile {
     /// Does not create the file.
     pub fn open(directory: &Path) -> io::Result<Self> {
-        Ok(Self { file: read_and_write().open(directory.join(LOCK_FILE))?, directory: directory.to_owned() })
+        let file = Location::to_write(&directory.join(LOCK_FILE))?.open(OFlags::RDWR)?;
+        Ok(Self { file, directory: directory.to_owned() })
     }
 
     /// Returns `Free` if the file system cannot tell; an attempt to lock it then reports the error.
@@ -273,14 +283,7 @@ impl Drop for Mark {
 }
 
 fn open_directory(directory: &Path) -> Option<fs::File> {
-    // The trailing dot makes the open fail for a non-directory; opening a pipe would block.
-    fs::File::open(directory.join(".")).ok()
-}
-
-fn read_and_write() -> fs::OpenOptions {
-    let mut options = fs::OpenOptions::new();
-    options.read(true).write(true);
-    options
+    Location::to_read(directory).open(OFlags::DIRECTORY).ok()
 }
 
 /// Closing the file is not enough: a child process has a copy of every descriptor between fork and exec, and would keep

@@ -8,8 +8,15 @@
 //! Reads and writes are positional. A write returns when all of it is in the page cache; only [`DiskFile::sync`] and
 //! [`Disk::sync_dir`] make it durable.
 
-#![allow(unsafe_code, reason = "mapping a file is unsafe; this is the one module that may")]
+#![allow(
+    unsafe_code,
+    reason = "some system calls have no safe wrapper; this is the one module that may use them"
+)]
 
+mod failures;
+mod job_control;
+mod links;
+mod location;
 mod lock;
 mod owner;
 mod whole_file;
@@ -19,21 +26,29 @@ use std::fs;
 use std::io;
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+pub use failures::{FailureWatch, is_failure_list};
+pub use job_control::StopRequests;
 use klamm_types::duration_of_ms;
+use location::Location;
+pub use location::OpenDirectory;
 use lock::Locks;
 pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation};
 use nix::libc;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-pub use owner::open_keeping_owner;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
+use nix::unistd::Gid;
+use owner::NewEntry;
+pub use owner::is_shared_mode;
+use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-pub use whole_file::{create_secret_file, replace_with_mode};
+pub use whole_file::{create_dir_with_mode, create_secret_file, open_private_log, replace_with_mode};
 
 pub use super::disk_stats::{DiskStats, FileKind, KindStats};
 pub use super::region::Region;
@@ -64,6 +79,14 @@ pub struct FileStat {
     pub len: u64,
     /// Last modification, in milliseconds since the epoch.
     pub modified_ms: i64,
+}
+
+/// The state of an open file, which other programs may have changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Presence {
+    pub len: u64,
+    /// False once it has been removed.
+    pub has_name: bool,
 }
 
 /// Size of a file system.
@@ -97,6 +120,8 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn is_locked(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }
+    /// Tells the commands that use the directories locked through this disk that what they wrote may be lost.
+    fn announce_failure(&self, _why: &str) {}
     /// Whether the path is a directory, pipe, socket or device. Opening one may block forever.
     fn is_special(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
@@ -124,6 +149,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
 )]
 pub trait DiskFile: Send + Sync + fmt::Debug {
     fn len(&self) -> io::Result<u64>;
+    /// `None` on a disk that no other program can change.
+    fn presence(&self) -> io::Result<Option<Presence>> {
+        Ok(None)
+    }
     /// A single read, which may be short. Returns 0 only at the end of the file.
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
     /// Fills `buffer` up to the end of the file, and returns the number of bytes read. Short reads are retried, because
@@ -281,15 +310,12 @@ fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
 
 impl Disk for RealDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
-        let mut options = fs::OpenOptions::new();
-        options.read(true).write(access != Access::Read);
-        options.truncate(access == Access::Replace);
         let file = Arc::new(match access {
-            Access::Read | Access::Write => options.open(path)?,
-            Access::Create | Access::Replace => {
-                owner::open_or_create(options, path, self.locks.owner_for(path))?
-            }
-        });
+            Access::Read => Location::to_read(path).open(OFlags::RDONLY),
+            Access::Write => Location::to_write(path)?.open(OFlags::RDWR),
+            Access::Create => Location::to_write(path)?.create(OFlags::RDWR, NewEntry::File),
+            Access::Replace => Location::to_write(path)?.create(OFlags::RDWR | OFlags::TRUNC, NewEntry::File),
+        }?);
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
         self.stats.open_files.fetch_add(1, Ordering::Relaxed);
@@ -297,49 +323,38 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
-        let mut entries = Vec::new();
-        for entry in fs::read_dir(dir)? {
-            let entry = entry?;
-            if let Ok(name) = entry.file_name().into_string() {
-                let kind = entry.file_type()?;
-                let leads_to_dir =
-                    || kind.is_symlink() && fs::metadata(entry.path()).is_ok_and(|target| target.is_dir());
-                entries.push(DirectoryEntry { name, is_dir: kind.is_dir() || leads_to_dir() });
-            }
-        }
-        Ok(entries)
+        let entries = Location::to_read(dir).list()?.into_iter();
+        Ok(entries
+            .filter_map(|(name, is_dir)| Some(DirectoryEntry { name: name.into_string().ok()?, is_dir }))
+            .collect())
     }
 
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>> {
-        match fs::metadata(path) {
-            Ok(metadata) => {
-                let since_epoch = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-                let modified_ms = i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX);
-                Ok(Some(FileStat { len: metadata.len(), modified_ms }))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(Location::to_read(path).stat()?.map(|found| {
+            let whole_ms = found.st_mtime.saturating_mul(1_000);
+            let modified_ms = whole_ms.saturating_add((found.st_mtime_nsec / 1_000_000) as i64).max(0);
+            FileStat { len: found.st_size as u64, modified_ms }
+        }))
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        owner::create_dir(path, self.locks.owner_for(path))
+        create_dir_with_mode(path, NewEntry::Directory.creation_mode())
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        Location::to_write(from)?.rename(&Location::to_write(to)?)
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        absent_is_fine(fs::remove_file(path))
+        absent_is_fine(Location::to_write(path).and_then(|location| location.remove_file()))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        absent_is_fine(fs::remove_dir_all(path))
+        absent_is_fine(Location::to_write(path).and_then(|location| location.remove_tree()))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        fs::File::open(dir)?.sync_all()
+        Location::to_read(dir).open(OFlags::DIRECTORY)?.sync_all()
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -350,16 +365,17 @@ impl Disk for RealDisk {
         self.locks.is_held_by_another(path)
     }
 
+    fn announce_failure(&self, why: &str) {
+        self.locks.record_failure(why);
+    }
+
     fn is_special(&self, path: &Path) -> io::Result<bool> {
-        match fs::metadata(path) {
-            Ok(metadata) => Ok(!metadata.is_file()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(error),
-        }
+        let found = Location::to_read(path).stat()?;
+        Ok(found.is_some_and(|found| FileType::from_raw_mode(found.st_mode) != FileType::RegularFile))
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
-        let found = nix::sys::statvfs::statvfs(dir)?;
+        let found = nix::sys::statvfs::fstatvfs(Location::to_read(dir).open(OFlags::PATH)?)?;
         let unit = found.fragment_size() as u64;
         Ok(DiskSpace {
             total_bytes: unit.saturating_mul(found.blocks() as u64),
@@ -383,6 +399,16 @@ impl Disk for RealDisk {
 impl DiskFile for RealFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
+    }
+
+    fn presence(&self) -> io::Result<Option<Presence>> {
+        // Asking for the times too would make the next write update them in the journal.
+        let wanted = StatxFlags::SIZE | StatxFlags::NLINK;
+        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, wanted) {
+            return Ok(Some(Presence { len: found.stx_size, has_name: found.stx_nlink > 0 }));
+        }
+        let found = self.file.metadata()?;
+        Ok(Some(Presence { len: found.len(), has_name: found.nlink() > 0 }))
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -482,6 +508,40 @@ pub fn return_large_allocations() {
             libc::mallopt(libc::M_TRIM_THRESHOLD, 2 * FROM_BYTES);
         }
     }
+}
+
+/// Sets the supplementary groups of this thread only. The C library's function sets those of all threads.
+fn set_thread_groups(groups: &[Gid]) -> io::Result<()> {
+    let groups: Vec<libc::gid_t> = groups.iter().map(|group| group.as_raw()).collect();
+    // SAFETY: the kernel reads `groups.len()` ids from the pointer, and keeps no reference to them.
+    let status = unsafe { libc::syscall(libc::SYS_setgroups, groups.len(), groups.as_ptr()) };
+    if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SignalAction {
+    Default,
+    Ignore,
+    /// Call [`job_control::note_signal`].
+    Note,
+}
+
+/// Returns the previous action.
+fn set_signal_action(signal: Signal, action: SignalAction) -> io::Result<SignalAction> {
+    let handler = match action {
+        SignalAction::Default => SigHandler::SigDfl,
+        SignalAction::Ignore => SigHandler::SigIgn,
+        SignalAction::Note => SigHandler::Handler(job_control::note_signal),
+    };
+    // SAFETY: the handler only stores an atomic and writes to a pipe, which is async-signal-safe. The previous handler
+    // is compared, never called.
+    let previous =
+        unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::all())) }?;
+    Ok(match previous.handler() {
+        SigHandler::SigDfl => SignalAction::Default,
+        SigHandler::SigIgn => SignalAction::Ignore,
+        _ => SignalAction::Note,
+    })
 }
 
 /// Creates a directory and its parents, and syncs the new entries.

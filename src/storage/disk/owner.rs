@@ -1,67 +1,63 @@
-//! When root creates files in another user's log directory, they are chowned to that user, whose broker could not write
-//! them otherwise.
+//! Gives a new file the owner, group and mode that keep its directory usable by everyone who could write it.
 //!
-//! Only a newly created file is chowned, and through its descriptor: the directory's owner could have planted a link to
-//! one of root's files under the same name.
+//! Only a newly created file is changed, and through its descriptor: its name may lead elsewhere by now.
 
 use std::fs;
-use std::io;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
-use std::path::Path;
+use std::os::unix::fs::{PermissionsExt as _, fchown};
 
-use nix::libc;
 use nix::unistd::geteuid;
+use rustix::fs::Stat;
 
-/// The user and the group of a log directory.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Owner {
-    uid: u32,
-    gid: u32,
+const GROUP_WRITE: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+const STICKY: u32 = 0o1000;
+
+/// Whether a directory of this mode lets users other than its owner replace its files.
+#[must_use]
+pub fn is_shared_mode(mode: u32) -> bool {
+    mode & (GROUP_WRITE | OTHERS_WRITE) != 0 && mode & STICKY == 0
 }
 
-impl Owner {
-    /// The owner of `directory`, if this process runs as root and root does not own it.
-    pub(super) fn to_keep(directory: &Path) -> Option<Self> {
-        let found = fs::metadata(directory).ok().filter(|_| geteuid().is_root())?;
-        ((found.uid(), found.gid()) != (0, 0)).then(|| Self { uid: found.uid(), gid: found.gid() })
-    }
+/// What a new entry takes from its directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NewEntry {
+    File,
+    Directory,
+    /// Takes the owner, but keeps the mode that it was created with.
+    Private,
+    /// Stays this process's own.
+    Own,
+}
 
-    fn give(self, file: &fs::File, path: &Path) {
-        if let Err(error) = fchown(file, Some(self.uid), Some(self.gid)) {
-            // Some file systems have no owners, and some do not let root change them.
-            tracing::debug!(path = %path.display(), %error, "cannot chown the new file to the directory's owner");
+impl NewEntry {
+    pub(super) fn creation_mode(self) -> u32 {
+        match self {
+            Self::File => 0o666,
+            Self::Directory => 0o777,
+            Self::Private | Self::Own => 0o600,
         }
     }
-}
 
-/// Opens a file. If it is missing, creates it for the owner of its directory.
-pub fn open_keeping_owner(options: fs::OpenOptions, path: &Path) -> io::Result<fs::File> {
-    open_or_create(options, path, path.parent().and_then(Owner::to_keep))
-}
-
-/// Opens a file. If it is missing, creates it for `owner`.
-pub(super) fn open_or_create(
-    mut options: fs::OpenOptions,
-    path: &Path,
-    owner: Option<Owner>,
-) -> io::Result<fs::File> {
-    let Some(owner) = owner else { return options.create(true).open(path) };
-    match options.clone().create_new(true).open(path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => options.open(path),
-        created => created.inspect(|file| owner.give(file, path)),
+    /// Errors are ignored: some file systems have no owners or modes, and some do not let root change them.
+    pub(super) fn inherit(self, file: &fs::File, directory: &Stat) {
+        let inherited_bits = match self {
+            Self::File => Some(0o666),
+            Self::Directory => Some(0o2777),
+            Self::Private => None,
+            Self::Own => return,
+        };
+        let shared_bits = inherited_bits.filter(|_| is_shared_mode(directory.st_mode));
+        let is_for_another = geteuid().is_root() && (directory.st_uid != 0 || directory.st_gid != 0);
+        if !is_for_another && shared_bits.is_none() {
+            return;
+        }
+        let has_group = fchown(file, None, Some(directory.st_gid)).is_ok();
+        // The permissions of the directory's group must not go to another group.
+        if let Some(bits) = shared_bits.filter(|_| has_group || directory.st_mode & OTHERS_WRITE != 0) {
+            let _ = file.set_permissions(fs::Permissions::from_mode(directory.st_mode & bits));
+        }
+        if is_for_another {
+            let _ = fchown(file, Some(directory.st_uid), None);
+        }
     }
-}
-
-/// Creates a directory and its parents for `owner`. Succeeds if it exists.
-pub(super) fn create_dir(path: &Path, owner: Option<Owner>) -> io::Result<()> {
-    let Some(owner) = owner else { return fs::create_dir_all(path) };
-    let missing: Vec<&Path> =
-        path.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists()).collect();
-    fs::create_dir_all(path)?;
-    for dir in missing {
-        let opened =
-            fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECTORY | libc::O_NOFOLLOW).open(dir)?;
-        owner.give(&opened, dir);
-    }
-    Ok(())
 }

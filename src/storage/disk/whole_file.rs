@@ -1,34 +1,54 @@
-//! Writes small files atomically and with a given mode, such as those that hold keys or passwords.
+//! Writes files that are not part of a log and have a mode of their own, such as those that hold keys or passwords.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 
-use super::open_keeping_owner;
+use rustix::fs::OFlags;
 
-/// Creates a file that has `mode` before its first byte is written.
-fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    options.write(true).truncate(true).mode(mode);
-    let mut file = open_keeping_owner(options, path)?;
+use super::absent_is_fine;
+use super::location::Location;
+use super::owner::NewEntry;
+
+/// Writes a new file beside `path`, which only its owner can open before it has `mode`.
+fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
+    let draft = path.with_extension(format!("{}.new", std::process::id()));
+    let location = Location::to_write(&draft)?;
+    // Another user may have put a file there, and kept it open.
+    absent_is_fine(location.remove_file())?;
+    let mut file = location.create(OFlags::WRONLY | OFlags::EXCL, NewEntry::Private)?;
     file.set_permissions(fs::Permissions::from_mode(mode))?;
     file.write_all(text.as_bytes())?;
-    file.sync_all()
+    file.sync_all()?;
+    Ok(draft)
 }
 
 /// Replaces a file atomically.
 pub fn replace_with_mode(path: &Path, text: &str, mode: u32) -> io::Result<()> {
-    let draft = path.with_extension(format!("{}.new", std::process::id()));
-    write(&draft, text, mode)?;
-    fs::rename(&draft, path)
+    let location = Location::to_write(path)?;
+    if nix::unistd::geteuid().is_root() {
+        // `text` may have lines of the old file. If that is a user's link, it must be one that the user can read.
+        absent_is_fine(location.open(OFlags::RDONLY | OFlags::NONBLOCK).map(drop))?;
+    }
+    Location::to_write(&write_draft(path, text, mode)?)?.rename(&location)
 }
 
 /// Creates a secret file atomically, unless it exists. If several processes race, the first one wins.
 pub fn create_secret_file(path: &Path, text: &str) -> io::Result<()> {
-    let draft = path.with_extension(format!("{}.new", std::process::id()));
-    write(&draft, text, 0o600)?;
-    let linked = fs::hard_link(&draft, path);
-    fs::remove_file(&draft)?;
+    let draft = write_draft(path, text, 0o600)?;
+    let draft = Location::to_write(&draft)?;
+    let linked = draft.link(&Location::to_write(path)?);
+    draft.remove_file()?;
     linked.or_else(|error| if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })
+}
+
+/// Opens a file for appending. A new one is private to this process's user.
+pub fn open_private_log(path: &Path) -> io::Result<fs::File> {
+    Location::to_write(path)?.create(OFlags::WRONLY | OFlags::APPEND, NewEntry::Own)
+}
+
+/// Creates a directory with `mode`, less the umask, and its missing parents. Succeeds if it exists.
+pub fn create_dir_with_mode(path: &Path, mode: u32) -> io::Result<()> {
+    Location::to_create(path).create_dir(mode)
 }

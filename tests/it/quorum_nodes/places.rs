@@ -103,9 +103,11 @@ async fn system_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_ov
     let lies_in_second = |partition: i32| second.join(format!("held-{partition}")).exists();
     let sick: BTreeSet<i32> = (0..6).filter(|partition| lies_in_second(*partition)).collect();
     assert_eq!(sick.len(), 3, "{sick:?}");
-    let gone = second.with_extension("gone");
-    fs::rename(&second, &gone).unwrap();
-    fs::write(&second, "no directory").unwrap();
+    // The next checkpoint cannot be written. The name is taken while one is being written.
+    let obstacle = second.join("replication-offset-checkpoint.tmp");
+    while let Err(error) = fs::create_dir(&obstacle) {
+        assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists);
+    }
     nodes.done(&produce, &lines("held", 600..900));
     nodes
         .partitions(1, "held", "what failed is led elsewhere", |it| {
@@ -117,8 +119,7 @@ async fn system_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_ov
     assert!(nodes.log(0).contains("offline"), "it is said in the log");
     // It runs on, and is mended by a start.
     nodes.kill(0);
-    fs::remove_file(&second).unwrap();
-    fs::rename(&gone, &second).unwrap();
+    fs::remove_dir(&obstacle).unwrap();
     nodes.start_one(0);
     nodes.all_in_sync("held", 3).await;
     let consumed = nodes.done(&["consume", "held", "-e"], "");

@@ -3,12 +3,16 @@
 //!
 //! All logs of a log directory share one [`GuardedDisk`]. After a failed write, sync, rename or removal, or a read that
 //! returned EIO, every call fails with [`DirectoryOffline`] and nothing is retried. Regions that were already handed
-//! out stay readable.
+//! out stay readable. A segment that another program removes or shortens counts as a failed write.
+
+mod segments;
 
 use std::io;
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+
+use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
@@ -22,11 +26,19 @@ use super::reserved_space::SpaceBudget;
 pub struct DirectoryHealth {
     directory: PathBuf,
     failure: OnceLock<DirectoryOffline>,
+    /// Not guarded.
+    disk: Arc<dyn Disk>,
+    segments: WatchedSegments,
 }
 
 impl DirectoryHealth {
-    fn new(directory: &Path) -> Arc<Self> {
-        Arc::new(Self { directory: directory.to_owned(), failure: OnceLock::new() })
+    fn new(directory: &Path, disk: Arc<dyn Disk>) -> Arc<Self> {
+        Arc::new(Self {
+            directory: directory.to_owned(),
+            failure: OnceLock::new(),
+            disk,
+            segments: WatchedSegments::default(),
+        })
     }
 
     /// The first failure, if there was one.
@@ -37,10 +49,22 @@ impl DirectoryHealth {
 
     /// Takes the directory offline. Only the first reason is retained.
     pub fn fail(&self, why: &str) {
-        let offline = DirectoryOffline { directory: self.directory.clone(), why: why.to_owned() };
-        if self.failure.set(offline).is_ok() {
+        // Other commands are told first: once a thread sees the failure, the process may exit.
+        self.failure.get_or_init(|| {
+            self.disk.announce_failure(why);
             tracing::error!(directory = %self.directory.display(), why, "log directory taken offline");
+            DirectoryOffline { directory: self.directory.clone(), why: why.to_owned() }
+        });
+    }
+
+    /// Checks that the segments being written are still there, even if they have nothing left to sync. Returns the
+    /// directory's first failure.
+    pub fn check_segments(&self) -> Result<(), DirectoryOffline> {
+        for (path, segment) in self.segments.newest() {
+            // The failure is recorded.
+            let _ = self.write_op("sync", &path, || segment.check(&*self.disk, &path));
         }
+        self.failure().cloned().map_or(Ok(()), Err)
     }
 
     fn check(&self) -> io::Result<()> {
@@ -77,7 +101,8 @@ pub struct GuardedDisk {
 impl GuardedDisk {
     #[must_use]
     pub fn new(inner: Arc<dyn Disk>, directory: &Path) -> Arc<Self> {
-        Arc::new(Self { inner, health: DirectoryHealth::new(directory), budget: SpaceBudget::default() })
+        let health = DirectoryHealth::new(directory, Arc::clone(&inner));
+        Arc::new(Self { inner, health, budget: SpaceBudget::default() })
     }
 
     #[must_use]
@@ -91,16 +116,37 @@ struct GuardedFile {
     inner: Arc<dyn DiskFile>,
     health: Arc<DirectoryHealth>,
     path: PathBuf,
+    segment: Option<Arc<WatchedSegment>>,
+}
+
+impl GuardedFile {
+    /// `change` returns the file's new length, given the old one.
+    fn change(&self, what: &str, change: impl FnOnce(u64) -> io::Result<u64>) -> io::Result<()> {
+        self.health.write_op(what, &self.path, || match &self.segment {
+            Some(segment) => segment.change(&*self.health.disk, &self.path, &*self.inner, change),
+            None => change(0).map(drop),
+        })
+    }
 }
 
 impl Disk for GuardedDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let open = || self.inner.open(path, access);
+        let segments = &self.health.segments;
+        if access == Access::Replace {
+            segments.forget(path);
+        }
         let inner = match access {
             Access::Read | Access::Write => self.health.read_op("open", path, open),
             Access::Create | Access::Replace => self.health.write_op("create", path, open),
-        }?;
-        Ok(Arc::new(GuardedFile { inner, health: Arc::clone(&self.health), path: path.to_owned() }))
+        };
+        let is_missing = inner.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
+        if is_missing && access == Access::Write && segments.contains(path) {
+            return self.health.write_op("open", path, || Err(segments::removed()));
+        }
+        let inner = inner?;
+        let segment = self.health.read_op("stat", path, || segments.watch(path, access, &*inner))?;
+        Ok(Arc::new(GuardedFile { inner, health: Arc::clone(&self.health), path: path.to_owned(), segment }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
@@ -116,14 +162,18 @@ impl Disk for GuardedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.health.segments.forget(from);
+        self.health.segments.forget(to);
         self.health.write_op("rename", from, || self.inner.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.health.segments.forget(path);
         self.health.write_op("remove", path, || self.inner.remove_file(path))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.health.segments.forget(path);
         self.health.write_op("remove", path, || self.inner.remove_dir(path))
     }
 
@@ -170,15 +220,19 @@ impl DiskFile for GuardedFile {
     }
 
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
-        self.health.write_op("write", &self.path, || self.inner.write_at(pieces, position))
+        let end = position + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
+        self.change("write", |len| self.inner.write_at(pieces, position).map(|()| len.max(end)))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.health.write_op("truncate", &self.path, || self.inner.set_len(len))
+        self.change("truncate", |_| self.inner.set_len(len).map(|()| len))
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.health.write_op("sync", &self.path, || self.inner.sync())
+        self.health.write_op("sync", &self.path, || {
+            self.inner.sync()?;
+            self.segment.as_ref().map_or(Ok(()), |segment| segment.check(&*self.health.disk, &self.path))
+        })
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {

@@ -1,0 +1,287 @@
+//! Finds the file that a path means. Paths below a directory that this process writes are resolved from the directory's
+//! descriptor, so a writer keeps to it when it is renamed, and never touches another that takes its name.
+
+use std::ffi::{CString, OsStr};
+use std::fs;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+
+use nix::unistd::geteuid;
+use parking_lot::RwLock;
+use rustix::fs::{
+    AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, linkat, mkdirat, renameat, statat, unlinkat,
+};
+use rustix::io::Errno;
+
+use super::links::{self, LastLink, Link, Place, User};
+use super::owner::NewEntry;
+
+/// By the path that each was opened with. Like the working directory, they apply to the whole process.
+static KEPT: RwLock<Vec<(PathBuf, Weak<OpenDirectory>)>> = RwLock::new(Vec::new());
+
+/// A directory, whatever its name has become. Its descriptor can only be used to find files (`O_PATH`).
+#[derive(Debug)]
+pub struct OpenDirectory {
+    descriptor: OwnedFd,
+    /// The user whose links root must distrust there.
+    owner: Option<User>,
+    /// The link by which a user has led root to a directory of somebody else.
+    foreign_link: Option<Link>,
+}
+
+impl OpenDirectory {
+    /// Until the last reference is dropped, `path` means this directory to every [`super::RealDisk`].
+    pub fn keep(path: &Path) -> io::Result<Arc<Self>> {
+        let path = or_dot(path);
+        let find = |kept: &[(PathBuf, Weak<Self>)]| {
+            kept.iter().find_map(|(known, directory)| (known == path).then(|| directory.upgrade())?)
+        };
+        if let Some(directory) = find(&KEPT.read()) {
+            return Ok(directory);
+        }
+        let opened = Arc::new(Self::open(path)?);
+        let mut kept = KEPT.write();
+        kept.retain(|(_, directory)| directory.strong_count() > 0);
+        Ok(find(&kept).unwrap_or_else(|| {
+            kept.push((path.to_owned(), Arc::downgrade(&opened)));
+            opened
+        }))
+    }
+
+    fn open(path: &Path) -> io::Result<Self> {
+        links::resolve(CWD, or_dot(path), LastLink::Target, None, |place| {
+            let descriptor = place.open(OFlags::PATH | OFlags::DIRECTORY, 0)?;
+            let found = fstat(&descriptor)?;
+            Ok(Self {
+                descriptor,
+                owner: User::owning(&found).filter(|_| geteuid().is_root()),
+                foreign_link: place.link.filter(|link| link.user.uid != found.st_uid).cloned(),
+            })
+        })
+    }
+
+    /// The metadata of an entry, or of the directory itself for `.`. Follows links.
+    pub fn metadata(&self, name: impl AsRef<Path>) -> io::Result<fs::Metadata> {
+        fs::File::from(Place::unchecked(self.as_fd(), name.as_ref()).open(OFlags::PATH, 0)?).metadata()
+    }
+}
+
+impl AsFd for OpenDirectory {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.descriptor.as_fd()
+    }
+}
+
+/// A path, relative to an open directory or else to the working directory.
+#[derive(Clone)]
+pub(super) struct Location<'a> {
+    directory: Option<Arc<OpenDirectory>>,
+    path: &'a Path,
+    /// False where root only reads, and so hands nothing to another user.
+    checks_links: bool,
+}
+
+impl<'a> Location<'a> {
+    pub(super) fn to_read(path: &'a Path) -> Self {
+        let kept = KEPT.read();
+        let below =
+            kept.iter().filter_map(|(known, it)| Some((path.strip_prefix(known).ok()?, it.upgrade()?)));
+        match below.min_by_key(|(rest, _)| rest.as_os_str().len()) {
+            Some((rest, directory)) => {
+                Self { directory: Some(directory), path: or_dot(rest), checks_links: true }
+            }
+            None => Self { directory: None, path, checks_links: false },
+        }
+    }
+
+    /// Outside the kept directories, the parent of `path` stands in for one.
+    pub(super) fn to_write(path: &'a Path) -> io::Result<Self> {
+        let location = Self::to_create(path);
+        let (None, Some(parent), Some(name)) = (&location.directory, path.parent(), path.file_name()) else {
+            return Ok(location);
+        };
+        Ok(Self {
+            directory: Some(Arc::new(OpenDirectory::open(parent)?)),
+            path: Path::new(name),
+            ..location
+        })
+    }
+
+    /// For a directory, whose parent may be missing. Outside the kept directories, it inherits nothing.
+    pub(super) fn to_create(path: &'a Path) -> Self {
+        Self { checks_links: true, ..Self::to_read(path) }
+    }
+
+    fn resolve<T>(
+        &self,
+        last_link: LastLink,
+        operation: impl FnOnce(Place<'_>) -> io::Result<T>,
+    ) -> io::Result<T> {
+        match self.directory.as_deref() {
+            Some(OpenDirectory { descriptor, foreign_link: Some(link), .. }) => {
+                link.follow(descriptor.as_fd(), self.path, operation)
+            }
+            Some(directory) => {
+                links::resolve(directory.as_fd(), self.path, last_link, directory.owner, operation)
+            }
+            None if self.checks_links => links::resolve(CWD, self.path, last_link, None, operation),
+            None => operation(Place::unchecked(CWD, self.path)),
+        }
+    }
+
+    /// Opens an existing file.
+    pub(super) fn open(&self, flags: OFlags) -> io::Result<fs::File> {
+        self.resolve(LastLink::Target, |place| self.open_existing(place, flags))
+    }
+
+    /// Where `fs.protected_hardlinks` is off, the directory's owner can give any file a second name there.
+    fn open_existing(&self, place: Place<'_>, flags: OFlags) -> io::Result<fs::File> {
+        let owner = self.directory.as_ref().and_then(|directory| directory.owner);
+        let Some(user) = owner.filter(|_| place.is_checked) else { return Ok(place.open(flags, 0)?.into()) };
+        let file = fs::File::from(place.open(flags - OFlags::TRUNC, 0)?);
+        let found = fstat(&file)?;
+        if found.st_nlink > 1 && found.st_uid != user.uid && !is_directory(&found) {
+            let link = Link { name: place.name.to_owned(), user };
+            return link.follow(place.parent, place.name, |place| Ok(place.open(flags, 0)?.into()));
+        }
+        if flags.contains(OFlags::TRUNC) {
+            file.set_len(0)?;
+        }
+        Ok(file)
+    }
+
+    /// Opens a file, and creates it if it is missing. With `OFlags::EXCL` it must be.
+    pub(super) fn create(&self, flags: OFlags, entry: NewEntry) -> io::Result<fs::File> {
+        self.resolve(LastLink::Target, |place| {
+            match place.open(flags | OFlags::CREATE | OFlags::EXCL, entry.creation_mode()) {
+                Ok(created) => {
+                    let file = fs::File::from(created);
+                    self.inherit(&file, entry)?;
+                    Ok(file)
+                }
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+                Err(error) if flags.contains(OFlags::EXCL) => Err(error),
+                Err(_) if place.is_checked => self.open_existing(place, flags),
+                // A link may lead to a file that does not exist yet.
+                Err(_) => Ok(place.open(flags | OFlags::CREATE, entry.creation_mode())?.into()),
+            }
+        })
+    }
+
+    fn inherit(&self, file: &fs::File, entry: NewEntry) -> io::Result<()> {
+        if let Some(directory) = &self.directory {
+            entry.inherit(file, &fstat(directory)?);
+        }
+        Ok(())
+    }
+
+    /// `None` if the file does not exist. Follows links.
+    pub(super) fn stat(&self) -> io::Result<Option<Stat>> {
+        let found =
+            self.resolve(LastLink::Target, |place| Ok(statat(place.parent, place.name, AtFlags::empty())?));
+        match found {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// Creates a directory with `mode`, and its parents with the usual one. Succeeds if it exists.
+    pub(super) fn create_dir(&self, mode: u32) -> io::Result<()> {
+        let create = || {
+            self.resolve(LastLink::Itself, |place| {
+                mkdirat(place.parent, place.name, Mode::from_raw_mode(mode))?;
+                if self.directory.is_none() {
+                    return Ok(());
+                }
+                let created = place.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
+                self.inherit(&created.into(), NewEntry::Directory)
+            })
+        };
+        let mut outcome = create();
+        if outcome.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+            && let Some(path) = self.path.parent().filter(|parent| !parent.as_os_str().is_empty())
+        {
+            Self { path, ..self.clone() }.create_dir(NewEntry::Directory.creation_mode())?;
+            outcome = create();
+        }
+        match outcome {
+            Err(_) if self.stat()?.is_some_and(|found| is_directory(&found)) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    pub(super) fn rename(&self, to: &Self) -> io::Result<()> {
+        self.resolve(LastLink::Itself, |from| {
+            to.resolve(LastLink::Itself, |to| Ok(renameat(from.parent, from.name, to.parent, to.name)?))
+        })
+    }
+
+    /// Gives the file a second name, which must not exist.
+    pub(super) fn link(&self, to: &Self) -> io::Result<()> {
+        self.resolve(LastLink::Itself, |from| {
+            to.resolve(LastLink::Itself, |to| {
+                Ok(linkat(from.parent, from.name, to.parent, to.name, AtFlags::empty())?)
+            })
+        })
+    }
+
+    pub(super) fn remove_file(&self) -> io::Result<()> {
+        self.resolve(LastLink::Itself, |place| Ok(unlinkat(place.parent, place.name, AtFlags::empty())?))
+    }
+
+    /// Removes links, not their targets.
+    pub(super) fn remove_tree(&self) -> io::Result<()> {
+        self.resolve(LastLink::Itself, |place| remove_tree(place.parent, place.name))
+    }
+
+    /// The names in a directory, each with whether it leads to a directory.
+    pub(super) fn list(&self) -> io::Result<Vec<(CString, bool)>> {
+        let directory = self.open(OFlags::DIRECTORY)?;
+        let leads_to_directory = |name: &CString, kind| match kind {
+            FileType::Symlink | FileType::Unknown => {
+                statat(&directory, name, AtFlags::empty()).is_ok_and(|found| is_directory(&found))
+            }
+            kind => kind == FileType::Directory,
+        };
+        let classified = entries(directory.as_fd())?.into_iter().map(|(name, kind)| {
+            let is_dir = leads_to_directory(&name, kind);
+            (name, is_dir)
+        });
+        Ok(classified.collect())
+    }
+}
+
+fn or_dot(path: &Path) -> &Path {
+    if path.as_os_str().is_empty() { Path::new(".") } else { path }
+}
+
+fn is_directory(file: &Stat) -> bool {
+    FileType::from_raw_mode(file.st_mode) == FileType::Directory
+}
+
+fn entries(directory: BorrowedFd<'_>) -> io::Result<Vec<(CString, FileType)>> {
+    let mut found = Vec::new();
+    for entry in Dir::new(directory.try_clone_to_owned()?)? {
+        let entry = entry?;
+        if ![c".", c".."].contains(&entry.file_name()) {
+            found.push((entry.file_name().to_owned(), entry.file_type()));
+        }
+    }
+    Ok(found)
+}
+
+fn remove_tree(parent: BorrowedFd<'_>, name: &Path) -> io::Result<()> {
+    match unlinkat(parent, name, AtFlags::empty()) {
+        Ok(()) | Err(Errno::NOENT) => return Ok(()),
+        Err(Errno::ISDIR) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let directory = Place::unchecked(parent, name).open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
+    for (entry, _) in entries(directory.as_fd())? {
+        remove_tree(directory.as_fd(), Path::new(OsStr::from_bytes(entry.as_bytes())))?;
+    }
+    Ok(unlinkat(parent, name, AtFlags::REMOVEDIR)?)
+}
