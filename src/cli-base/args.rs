@@ -320,7 +320,8 @@ impl Connection {
             }
             Target::Dir(dir) => dir,
         };
-        let embedded = Embedded::start(&dir, self.timeout.time).await?;
+        let embedded = Embedded::start(&dir, self.timeout).await?;
+        options.clock = embedded.clock.clone();
         if options.backoff == Backoff::default() {
             // Another process takes over a released directory within milliseconds.
             options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };

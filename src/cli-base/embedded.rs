@@ -4,12 +4,15 @@
 //! parallel with it.
 
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_client::Bootstrap;
-use klamm_types::Boxed;
+use klamm_types::{Boxed, Clock};
+
+use crate::args::Timeout;
+use crate::exit;
 
 /// Starts the broker of a directory, or connects to the process that already runs it.
 pub type Start = fn(StartOptions) -> Boxed<'static, anyhow::Result<Embedded>>;
@@ -25,6 +28,8 @@ pub struct StartOptions {
     pub dir: PathBuf,
     /// How long to wait for a response from the process that holds the directory lock.
     pub timeout: Duration,
+    /// Whether a command that has reached its broker once keeps waiting after `timeout`.
+    pub keeps_waiting: fn() -> bool,
     /// Whether the broker must run in this process and listen on a TCP port too.
     pub listen: bool,
 }
@@ -32,6 +37,8 @@ pub struct StartOptions {
 /// The broker of a log directory, in this process or in another. Dropping it also shuts down cleanly.
 pub struct Embedded {
     pub bootstrap: Bootstrap,
+    /// For the timeouts of its clients. It stands still while this process or the lock holder is suspended.
+    pub clock: Arc<dyn Clock>,
     /// The TCP address, if [`StartOptions::listen`] was set.
     pub address: Option<String>,
     pub stop: Boxed<'static, anyhow::Result<()>>,
@@ -39,13 +46,16 @@ pub struct Embedded {
 
 impl Embedded {
     /// Formats the directory if it is new.
-    pub async fn start(dir: &Path, timeout: Duration) -> anyhow::Result<Self> {
-        Self::with(StartOptions { dir: dir.to_owned(), timeout, listen: false }).await
+    pub async fn start(dir: &Path, timeout: Timeout) -> anyhow::Result<Self> {
+        let keeps_waiting: fn() -> bool = if timeout.is_given { || false } else { || !exit::is_signalled() };
+        Self::with(StartOptions { dir: dir.to_owned(), timeout: timeout.time, keeps_waiting, listen: false })
+            .await
     }
 
     /// Starts the broker in this process on a free port, and returns its address.
     pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
-        let mut embedded = Self::with(StartOptions { dir: dir.to_owned(), timeout, listen: true }).await?;
+        let options = StartOptions { dir: dir.to_owned(), timeout, keeps_waiting: || false, listen: true };
+        let mut embedded = Self::with(options).await?;
         let address = embedded.address.take().context("the broker has no TCP listener")?;
         Ok((embedded, address))
     }

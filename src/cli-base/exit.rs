@@ -4,6 +4,7 @@ use std::fmt;
 use std::io;
 use std::pin::{Pin, pin};
 use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -135,7 +136,23 @@ fn run(threads: usize, work: Pin<&mut dyn Future<Output = anyhow::Result<Exit>>>
 
 /// Resolves at the next SIGINT, for commands that shut down gracefully (drain, flush, commit) instead of being dropped.
 pub async fn interrupted() -> anyhow::Result<()> {
-    Ok(tokio::signal::ctrl_c().await?)
+    handle(SignalKind::interrupt())?.recv().await;
+    Ok(())
+}
+
+static IS_SIGNALLED: AtomicBool = AtomicBool::new(false);
+
+/// Whether a termination signal has been received, even if the command no longer waits for one.
+pub(crate) fn is_signalled() -> bool {
+    IS_SIGNALLED.load(Ordering::Relaxed)
+}
+
+fn handle(kind: SignalKind) -> io::Result<Signal> {
+    let mut noted = signal(kind)?;
+    tokio::spawn(async move {
+        noted.recv().await.inspect(|()| IS_SIGNALLED.store(true, Ordering::Relaxed));
+    });
+    signal(kind)
 }
 
 /// Handlers for the termination signals. Once installed, these signals no longer kill the process.
@@ -151,10 +168,10 @@ pub struct Signals {
 impl Signals {
     /// Handles SIGINT, SIGTERM and SIGHUP. A process started by `nohup` keeps ignoring SIGHUP.
     pub fn all() -> io::Result<Self> {
-        let hangup = if ignores_hangup() { None } else { Some(signal(SignalKind::hangup())?) };
+        let hangup = if ignores_hangup() { None } else { Some(handle(SignalKind::hangup())?) };
         let has_terminal = std::fs::File::open("/dev/tty").is_ok();
         Ok(Self {
-            terminate: Some(signal(SignalKind::terminate())?),
+            terminate: Some(handle(SignalKind::terminate())?),
             hangup,
             has_terminal,
             ..Self::interrupts()?
@@ -164,7 +181,7 @@ impl Signals {
     /// Handles only SIGINT.
     pub fn interrupts() -> io::Result<Self> {
         Ok(Self {
-            interrupt: signal(SignalKind::interrupt())?,
+            interrupt: handle(SignalKind::interrupt())?,
             terminate: None,
             hangup: None,
             has_terminal: false,

@@ -2,26 +2,32 @@
 
 use std::path::Path;
 
+use anyhow::Context as _;
 use klamm_cli_base::directory::reject_partition_directory;
 use klamm_cli_base::embedded::{Embedded, StartOptions};
+use klamm_node::embedded::{EmbeddedBroker, release_directories_on_suspension};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
 use klamm_types::Boxed;
 
 /// The function that [`klamm_cli_base::embedded::install`] is given.
 pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embedded>> {
     Box::pin(async move {
-        let StartOptions { dir, timeout, listen } = options;
+        let StartOptions { dir, timeout, keeps_waiting, listen } = options;
         // The command reports a full disk itself.
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
         check_dir_argument(&dir)?;
         let (broker, address) = if listen {
-            let (broker, address) = klamm_node::embedded::EmbeddedBroker::listening(&dir, timeout).await?;
+            let (broker, address) = EmbeddedBroker::listening(&dir, timeout).await?;
             (broker, Some(address))
         } else {
-            (klamm_node::embedded::EmbeddedBroker::start(&dir, timeout).await?, None)
+            release_directories_on_suspension().context("cannot handle SIGTSTP")?;
+            let broker = EmbeddedBroker::start(&dir, timeout).await?;
+            broker.keep_waiting_while(keeps_waiting);
+            (broker, None)
         };
         let bootstrap = broker.bootstrap();
-        Ok(Embedded { bootstrap, address, stop: Box::pin(async { Ok(broker.stop().await?) }) })
+        let clock = broker.clock();
+        Ok(Embedded { bootstrap, clock, address, stop: Box::pin(async { Ok(broker.stop().await?) }) })
     })
 }
 

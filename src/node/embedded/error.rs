@@ -18,6 +18,9 @@ pub enum EmbeddedError {
     /// The directory was removed or emptied while the command was running.
     #[error("{} is not a log directory: it has neither meta.properties nor partitions", .0.display())]
     NotLogDirectory(PathBuf),
+    /// In this process or in another that held the lock while this command was running.
+    #[error("log directory {} was taken offline while this command was using it: {why}", dir.display())]
+    WriteFailed { dir: PathBuf, why: String },
     #[error(transparent)]
     Unwritable(#[from] UnwritablePartition),
     /// The lock holder does not share the directory.
@@ -31,14 +34,14 @@ pub enum EmbeddedError {
         pid_of(*pid)
     )]
     Untrusted { dir: PathBuf, pid: Option<i32>, uid: u32 },
-    /// `address` is where the lock holder may serve clients, if connecting there would help.
+    /// `address` is where the lock holder serves clients, if it is a broker that has no socket in the directory.
     #[error(
         "{} is in use by another process{}, which has not responded for {} (--timeout): it is suspended, an older klamm, \
         or 'verify --repair'. Resume or stop it{}",
         dir.display(),
         pid_of(*pid),
         print_duration(*timeout),
-        address.as_ref().map(|address| format!(", or use -b {address} if it is a broker")).unwrap_or_default()
+        address.as_ref().map(|address| format!(", or use -b {address}")).unwrap_or_default()
     )]
     Unresponsive { dir: PathBuf, pid: Option<i32>, timeout: Duration, address: Option<String> },
     /// The lock holder accepted the request and could not carry it out.
@@ -68,6 +71,6 @@ pub enum EmbeddedError {
     Shared(Arc<Self>),
 }
 
-fn pid_of(pid: Option<i32>) -> String {
+pub(super) fn pid_of(pid: Option<i32>) -> String {
     pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
 }

@@ -8,14 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
+use klamm_server::Work;
 use klamm_storage::disk::{LockError, OnClaim, Reservation};
-use klamm_storage::{DirectoryError, RealDisk};
+use klamm_storage::{DirectoryError, DirectoryHealth, RealDisk, StorageError};
 use klamm_types::{Clock, SystemClock, task};
 use parking_lot::Mutex;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tracing::{debug, warn};
 
 use super::error::EmbeddedError;
@@ -128,6 +129,9 @@ impl LockHolder {
             Request::Sync => {
                 // A long-running broker applies retention on its configured schedule.
                 let synced = node.sync(self.role == Role::Command);
+                let directories =
+                    node.broker().into_iter().flat_map(|broker| broker.core().directories.all());
+                let synced = checked(synced, directories.map(|it| Arc::clone(it.health())).collect());
                 task::spawn(async move {
                     let Some(synced) = synced.await else { return };
                     let line = synced.map_or_else(|error| format!("failed {error}"), |()| "ok".to_owned());
@@ -143,6 +147,16 @@ impl LockHolder {
     pub(super) fn is_release_requested(&self) -> bool {
         !self.releases.is_empty()
     }
+}
+
+/// Adds the check that what was synced earlier has not been removed since.
+async fn checked(
+    synced: Work<Result<(), StorageError>>,
+    directories: Vec<Arc<DirectoryHealth>>,
+) -> Option<Result<(), StorageError>> {
+    let synced = synced.await?;
+    let check = move || Ok(directories.iter().try_for_each(|health| health.check_segments())?);
+    spawn_blocking(move || synced.and_then(|()| check())).await.ok()
 }
 
 fn is_lock_held(error: &StartError) -> bool {

@@ -2,9 +2,13 @@
 //!
 //! The lock holder may take as long as its work needs, such as a recovery or a sync, as long as it responds to pings.
 //! If it does not respond for the timeout, all pending requests fail, and so do further ones until it responds again.
+//! A command that is already at work may be told to keep waiting instead.
 
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -12,12 +16,14 @@ use klamm_controller::{Claimant, Controller};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::{LockFile, LockState, Reservation};
-use klamm_types::{Boxed, Clock, SystemClock, task};
+use klamm_types::{Boxed, Clock, SystemClock, print_duration, task};
 use tokio::net::UnixStream;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use tracing::warn;
 
-use super::error::EmbeddedError;
+use super::clock::{PausableClock, Pause};
+use super::error::{EmbeddedError, pid_of};
 use super::socket::{Request, Role, SocketDirectory, read_line};
 use crate::start::endpoint_address;
 
@@ -36,9 +42,18 @@ pub(super) struct LockHolderClient {
 
 impl LockHolderClient {
     pub(super) fn new(dir: &Path, timeout: Duration) -> Self {
-        let locator =
-            Locator { dir: dir.to_owned(), timeout: timeout.max(TIMEOUT_MIN), clock: SystemClock::new() };
+        let locator = Locator {
+            dir: dir.to_owned(),
+            timeout: timeout.max(TIMEOUT_MIN),
+            clock: SystemClock::new(),
+            waiting: Arc::default(),
+        };
         Self { locator, failure: watch::Sender::new(None), pinging: OnceLock::new() }
+    }
+
+    /// While `condition` holds, a lock holder that does not respond pauses `clock` instead of failing the requests.
+    pub(super) fn keep_waiting_while(&self, condition: fn() -> bool, clock: Arc<PausableClock>) {
+        self.locator.waiting.get_or_init(|| Waiting { condition, clock });
     }
 
     /// Returns the connection on which the lock holder granted `request`; `None` if nobody holds the lock.
@@ -93,25 +108,51 @@ struct Locator {
     dir: PathBuf,
     timeout: Duration,
     clock: Arc<SystemClock>,
+    waiting: Arc<OnceLock<Waiting>>,
+}
+
+/// See [`LockHolderClient::keep_waiting_while`].
+struct Waiting {
+    condition: fn() -> bool,
+    clock: Arc<PausableClock>,
 }
 
 impl Locator {
     /// Returns a connection on which the lock holder has accepted `request` and sent its first response; `None` if
     /// nobody holds the lock.
     async fn find(&self, request: Request) -> Result<Option<UnixStream>, EmbeddedError> {
-        let mut pid = None;
-        tokio::select! {
-            biased;
-            found = self.keep_trying(request, &mut pid) => return found,
-            () = self.time_out() => {}
-        }
-        match LockFile::open(&self.dir) {
-            Ok(lock) if lock.state() != LockState::Free => {
-                Err(self.unresponsive_error(request, lock.holder_pid().or(pid)))
+        let peer_pid = AtomicI32::new(0);
+        let mut trying = pin!(self.keep_trying(request, &peer_pid));
+        let mut pause = None;
+        loop {
+            tokio::select! {
+                biased;
+                found = &mut trying => return found,
+                () = self.time_out() => {}
             }
+            let lock = LockFile::open(&self.dir).ok().filter(|lock| lock.state() != LockState::Free);
             // The process that reserved the directory has had enough time.
-            _ => Ok(None),
+            let Some(lock) = lock else { return Ok(None) };
+            let peer_pid = Some(peer_pid.load(Ordering::Relaxed)).filter(|pid| *pid > 0);
+            let Some(waiting) = self.waiting.get().filter(|waiting| (waiting.condition)()) else {
+                return Err(self.unresponsive_error(request, lock.holder_pid(), peer_pid));
+            };
+            pause.get_or_insert_with(|| self.begin_wait(waiting, lock.holder_pid().or(peer_pid)));
         }
+    }
+
+    fn begin_wait(&self, waiting: &Waiting, pid: Option<i32>) -> Pause {
+        let pause = waiting.clock.pause();
+        if pause.is_first() {
+            warn!(
+                "{} is in use by another process{}, which has not responded for {}: waiting until it is resumed or \
+                ends. With --timeout, a command fails instead",
+                self.dir.display(),
+                pid_of(pid),
+                print_duration(self.timeout)
+            );
+        }
+        pause
     }
 
     /// Waits in steps, so that time in which this process was itself suspended does not count.
@@ -124,7 +165,7 @@ impl Locator {
     async fn keep_trying(
         &self,
         request: Request,
-        pid: &mut Option<i32>,
+        peer_pid: &AtomicI32,
     ) -> Result<Option<UnixStream>, EmbeddedError> {
         loop {
             // Starting a broker there reports what is wrong with the directory.
@@ -137,7 +178,7 @@ impl Locator {
                 LockState::Foreign => return Err(self.in_use(request, None)),
                 // While a lock holder starts or stops, there is briefly no socket, or no response.
                 LockState::Klamm => {
-                    if let Ok(handshake_result) = self.handshake(request, &lock, pid).await {
+                    if let Ok(handshake_result) = self.handshake(request, &lock, peer_pid).await {
                         return handshake_result.map(Some);
                     }
                 }
@@ -150,20 +191,21 @@ impl Locator {
         &self,
         request: Request,
         lock: &LockFile,
-        pid: &mut Option<i32>,
+        peer_pid: &AtomicI32,
     ) -> io::Result<Result<UnixStream, EmbeddedError>> {
         let directory = SocketDirectory::open(&self.dir)?;
         let mut stream = directory.connect().await?;
         let (peer, dir) = (stream.peer_cred()?, self.dir.clone());
-        *pid = peer.pid().filter(|pid| *pid > 0);
-        if !directory.trusts(peer.uid()) {
-            return Ok(Err(EmbeddedError::Untrusted { dir, pid: *pid, uid: peer.uid() }));
+        let pid = peer.pid().filter(|pid| *pid > 0);
+        peer_pid.store(pid.unwrap_or_default(), Ordering::Relaxed);
+        if !directory.trusts(peer.uid(), lock) {
+            return Ok(Err(EmbeddedError::Untrusted { dir, pid, uid: peer.uid() }));
         }
         directory.send(&stream, request, lock).await?;
         Ok(match Role::parse(&read_line(&mut stream).await?) {
             Ok(Role::Command | Role::Serve) => Ok(stream),
             Ok(Role::Cluster(address)) => Err(self.in_use(request, Some(&address))),
-            Err(why) => Err(EmbeddedError::Rejected { dir, pid: *pid, why: why.to_owned() }),
+            Err(why) => Err(EmbeddedError::Rejected { dir, pid, why: why.to_owned() }),
         })
     }
 
@@ -177,9 +219,23 @@ impl Locator {
         EmbeddedError::InUse { dir: self.dir.clone(), pid, remedy }
     }
 
-    fn unresponsive_error(&self, request: Request, pid: Option<i32>) -> EmbeddedError {
-        let address = (request != Request::Release).then(|| self.address(None));
-        EmbeddedError::Unresponsive { dir: self.dir.clone(), pid, timeout: self.timeout, address }
+    /// Only a running `serve` that has no socket here could be reached at an address. Commands register one too, but do
+    /// not listen on it.
+    fn unresponsive_error(
+        &self,
+        request: Request,
+        holder_pid: Option<i32>,
+        peer_pid: Option<i32>,
+    ) -> EmbeddedError {
+        let is_reachable =
+            request != Request::Release && peer_pid.is_none() && holder_pid.is_some_and(is_serve);
+        let address = is_reachable.then(|| self.address(None));
+        EmbeddedError::Unresponsive {
+            dir: self.dir.clone(),
+            pid: holder_pid.or(peer_pid),
+            timeout: self.timeout,
+            address,
+        }
     }
 
     /// The registered address of the directory's broker, which has the real port; otherwise the one it has `sent`.
@@ -187,6 +243,11 @@ impl Locator {
         let sent = || sent.filter(|sent| !sent.is_empty()).unwrap_or("HOST:PORT").to_owned();
         registered_address(&self.dir).unwrap_or_else(sent)
     }
+}
+
+fn is_serve(pid: i32) -> bool {
+    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    line.split(|byte| *byte == 0).nth(1) == Some(b"serve")
 }
 
 /// Reads the address of the directory's broker from its metadata log.

@@ -5,29 +5,33 @@
 //! do with a restart.
 
 mod broker;
+mod clock;
 mod error;
 mod holder;
 mod holder_client;
 mod preflight;
 mod socket;
+mod suspension;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::{Broker, StopReason};
+use clock::PausableClock;
 pub use error::EmbeddedError;
 pub use holder::LockHolder;
 use holder_client::LockHolderClient;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_log_reader::DirectoryReader;
-use klamm_storage::disk::DiskSpace;
+use klamm_storage::disk::{DiskSpace, FailureWatch, OpenDirectory};
 use klamm_storage::{Disk as _, RealDisk};
-use klamm_types::Boxed;
+use klamm_types::{Boxed, Clock, SystemClock};
 pub use preflight::unwritable_partition;
 use socket::Request;
+pub use suspension::release_directories_on_suspension;
 use tokio::sync::Mutex;
 
 /// The broker of a log directory, in this process or in another.
@@ -37,9 +41,16 @@ pub struct EmbeddedBroker {
 
 struct Connector {
     dir: PathBuf,
-    /// The broker in this process, while there is one.
+    /// Makes `dir` mean the same directory for the whole command, from the moment that it exists.
+    kept: OnceLock<Arc<OpenDirectory>>,
+    failures: FailureWatch,
+    /// Held by the task that is looking for the broker.
+    turn: Mutex<()>,
+    /// The broker in this process, while there is one. Not locked during a wait for another process, which would delay
+    /// a suspension.
     own: Mutex<Option<Broker>>,
     other: LockHolderClient,
+    clock: Arc<PausableClock>,
     /// A task that outlives the command must not start a broker that nobody stops.
     is_stopped: AtomicBool,
 }
@@ -49,6 +60,7 @@ impl EmbeddedBroker {
     /// lock holder does not respond for `timeout`.
     pub async fn start(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let embedded = Self::new(dir, timeout, None);
+        suspension::register(&embedded.connector);
         embedded.connector.connect(Broker::start).await?;
         Ok(embedded)
     }
@@ -62,10 +74,30 @@ impl EmbeddedBroker {
     }
 
     fn new(dir: &Path, timeout: Duration, own: Option<Broker>) -> Self {
-        let (other, is_stopped) = (LockHolderClient::new(dir, timeout), AtomicBool::new(false));
-        Self {
-            connector: Arc::new(Connector { dir: dir.to_owned(), own: Mutex::new(own), other, is_stopped }),
-        }
+        let kept = OpenDirectory::keep(dir).map_or_else(|_| OnceLock::new(), OnceLock::from);
+        let clock = PausableClock::new(SystemClock::new());
+        let connector = Connector {
+            dir: dir.to_owned(),
+            kept,
+            failures: FailureWatch::begin(dir),
+            turn: Mutex::new(()),
+            own: Mutex::new(own),
+            other: LockHolderClient::new(dir, timeout),
+            clock,
+            is_stopped: AtomicBool::new(false),
+        };
+        Self { connector: Arc::new(connector) }
+    }
+
+    /// From now on, the timeout for an unresponsive lock holder only causes a warning, as long as `condition` holds.
+    pub fn keep_waiting_while(&self, condition: fn() -> bool) {
+        self.connector.other.keep_waiting_while(condition, Arc::clone(&self.connector.clock));
+    }
+
+    /// The clock for the timeouts of its clients. It stands still while this process or the lock holder is suspended.
+    #[must_use]
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        Arc::<PausableClock>::clone(&self.connector.clock)
     }
 
     /// How clients in this process reach it.
@@ -76,21 +108,10 @@ impl EmbeddedBroker {
 
     /// Runs the housekeeping, and stops the broker if it runs in this process. Everything is on disk when this returns.
     pub async fn stop(self) -> Result<(), EmbeddedError> {
-        let Connector { dir, own, other, is_stopped } = &*self.connector;
-        is_stopped.store(true, Ordering::Relaxed);
-        let mut own = own.lock().await;
-        loop {
-            if let Some(mut broker) = own.take()
-                && broker.finish().await? == StopReason::Finished
-            {
-                return Ok(());
-            }
-            if other.request(Request::Sync).await?.is_some() {
-                return Ok(());
-            }
-            // A holder that was killed has left acknowledged records in the page cache.
-            *own = Some(take_over(dir)?);
-        }
+        self.connector.is_stopped.store(true, Ordering::Relaxed);
+        let synced = self.connector.sync().await;
+        // This comes last, because the failure may happen at any time before the sync has returned.
+        self.connector.check_failures().and(synced)
     }
 }
 
@@ -110,22 +131,65 @@ impl Connector {
         &self,
         start: fn(&Path) -> Result<Broker, EmbeddedError>,
     ) -> Result<Dialed, EmbeddedError> {
-        let mut own = self.own.lock().await;
+        let _turn = self.turn.lock().await;
         loop {
             if self.is_stopped.load(Ordering::Relaxed) {
                 return Err(EmbeddedError::CommandEnded);
             }
-            if let Some(broker) = &mut *own
-                && let Some(stream) = broker.connect().await?
-            {
-                return Ok(stream.into());
+            self.check_failures()?;
+            if let Some(dialed) = self.connect_to_running().await? {
+                if self.kept.get().is_none() {
+                    let created = OpenDirectory::keep(&self.dir)?;
+                    self.kept.get_or_init(|| created);
+                }
+                return Ok(dialed);
             }
-            *own = None;
-            if let Some(stream) = self.other.request(Request::Connect).await? {
-                return Ok(Dialed { stream, unresponsive: self.other.unresponsive() });
-            }
+            let mut own = self.own.lock().await;
+            self.check_failures()?;
             *own = Some(start(&self.dir)?);
         }
+    }
+
+    /// `None` if no process runs the broker.
+    async fn connect_to_running(&self) -> Result<Option<Dialed>, EmbeddedError> {
+        let mut own = self.own.lock().await;
+        if let Some(broker) = &mut *own
+            && let Some(stream) = broker.connect().await?
+        {
+            return Ok(Some(stream.into()));
+        }
+        *own = None;
+        drop(own);
+        let stream = self.other.request(Request::Connect).await?;
+        Ok(stream.map(|stream| Dialed { stream, unresponsive: self.other.unresponsive() }))
+    }
+
+    /// Has the broker sync everything, in whichever process it runs. One in this process stops.
+    async fn sync(&self) -> Result<(), EmbeddedError> {
+        let _turn = self.turn.lock().await;
+        loop {
+            let mut own = self.own.lock().await;
+            if let Some(mut broker) = own.take()
+                && broker.finish().await? == StopReason::Finished
+            {
+                return Ok(());
+            }
+            drop(own);
+            if self.other.request(Request::Sync).await?.is_some() {
+                return Ok(());
+            }
+            // A holder that was killed has left acknowledged records in the page cache.
+            let mut own = self.own.lock().await;
+            self.check_failures()?;
+            *own = Some(take_over(&self.dir)?);
+        }
+    }
+
+    /// Fails if a write or sync has failed in any process since this command began.
+    fn check_failures(&self) -> Result<(), EmbeddedError> {
+        self.failures
+            .failure()
+            .map_or(Ok(()), |why| Err(EmbeddedError::WriteFailed { dir: self.dir.clone(), why }))
     }
 }
 

@@ -1,35 +1,60 @@
-//! Finds a mistake of file ownership that is better reported before a broker starts on the directory.
+//! Finds a mistake of file ownership or mode that is better reported before a broker starts on the directory.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use klamm_storage::PartitionDir;
-use klamm_storage::checkpoint::PARTITION_METADATA_FILE;
+use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE};
+use klamm_storage::disk::{OpenDirectory, is_shared_mode};
+use klamm_storage::{Disk as _, PartitionDir, RealDisk};
 use nix::errno::Errno;
-use nix::unistd::{AccessFlags, eaccess, geteuid};
+use nix::fcntl::AtFlags;
+use nix::unistd::{AccessFlags, faccessat, geteuid};
 use thiserror::Error;
 
-/// A partition directory that this process cannot write, as after a `sudo cp`. A broker would take it offline.
+/// A partition directory or lock file that this process cannot write, as after a `sudo cp`. A broker would take the
+/// log directory offline.
 #[derive(Debug, Error)]
-#[error(
-    "{} belongs to uid {owner} and cannot be written by uid {}: 'sudo chown -R --reference={dir} {dir}' gives all files to the \
-    directory's owner",
-    partition.display(),
-    geteuid(),
-    dir = dir.display()
-)]
+#[error("{} belongs to uid {owner} and cannot be written by uid {}: {remedy}", path.display(), geteuid())]
 pub struct UnwritablePartition {
-    dir: PathBuf,
-    partition: PathBuf,
+    path: PathBuf,
     owner: u32,
+    remedy: String,
 }
 
 #[must_use]
 pub fn unwritable_partition(dir: &Path) -> Option<UnwritablePartition> {
-    let is_denied = |path: &Path| eaccess(path, AccessFlags::W_OK | AccessFlags::X_OK) == Err(Errno::EACCES);
-    let mut entries = dir.read_dir().ok().filter(|_| !is_denied(dir))?.flatten().map(|entry| entry.path());
-    let is_partition = |path: &Path| path.join(PARTITION_METADATA_FILE).try_exists().unwrap_or(true);
-    let partition =
-        entries.find(|path| PartitionDir::parse(path).is_some() && is_denied(path) && is_partition(path))?;
-    Some(UnwritablePartition { dir: dir.to_owned(), owner: partition.metadata().ok()?.uid(), partition })
+    let directory = OpenDirectory::keep(dir).ok()?;
+    let is_denied = |name: &str, access| {
+        faccessat(&directory, name, access | AccessFlags::W_OK, AtFlags::AT_EACCESS) == Err(Errno::EACCES)
+    };
+    if is_denied(".", AccessFlags::X_OK) {
+        return None;
+    }
+    let disk = RealDisk::new();
+    let is_unwritable_partition = |name: &String| {
+        let path = dir.join(name);
+        PartitionDir::parse(&path).is_some()
+            && is_denied(name, AccessFlags::X_OK)
+            && !matches!(disk.stat(&path.join(PARTITION_METADATA_FILE)), Ok(None))
+    };
+    let partition = disk.list(dir).ok()?.into_iter().map(|entry| entry.name).find(is_unwritable_partition);
+    let name = partition.or_else(|| is_denied(LOCK_FILE, AccessFlags::R_OK).then(|| LOCK_FILE.to_owned()))?;
+    let remedy = remedy(dir, directory.metadata(".").ok()?.mode());
+    Some(UnwritablePartition { owner: directory.metadata(&name).ok()?.uid(), path: dir.join(name), remedy })
+}
+
+fn remedy(dir: &Path, mode: u32) -> String {
+    const OTHERS_WRITE: u32 = 0o002;
+    let dir = dir.display();
+    if !is_shared_mode(mode) {
+        return format!("'sudo chown -R --reference={dir} {dir}' gives all files to the directory's owner");
+    }
+    // The whole directory would include keys and passwords.
+    let logs = format!("{dir}/*/ {dir}/.[kl]* {dir}/*-checkpoint {dir}/{META_PROPERTIES_FILE}");
+    if mode & OTHERS_WRITE != 0 {
+        return format!("'sudo chmod -R a+rwX {logs}' shares the logs as the directory is shared");
+    }
+    format!(
+        "'sudo chgrp -R --reference={dir} {logs}; sudo chmod -R g+rwX {logs}' shares the logs with the directory's group"
+    )
 }

@@ -16,16 +16,17 @@ use std::fmt;
 use std::fs::{self, File, Metadata};
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
-use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, lchown};
+use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, PermissionsExt as _};
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_storage::checkpoint::{LOCK_FILE, SOCKET_FILE};
-use klamm_storage::disk::LockFile;
-use nix::fcntl::{AtFlags, FcntlArg, OFlag, fcntl};
-use nix::sys::stat::{FchmodatFlags, Mode, fchmodat, fstat, fstatat};
-use nix::unistd::{UnlinkatFlags, geteuid, unlinkat};
+use klamm_storage::disk::{LockFile, OpenDirectory, is_shared_mode};
+use nix::fcntl::{AtFlags, FcntlArg, OFlag, fcntl, openat};
+use nix::sys::stat::{Mode, fstat, fstatat};
+use nix::unistd::{UnlinkatFlags, fchownat, geteuid, unlinkat};
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
     SendFlags, recvmsg, sendmsg,
@@ -35,8 +36,6 @@ use tokio::net::UnixStream;
 
 /// The start of every request, with the protocol version.
 const PREFIX: &str = "klamm 1 ";
-/// The capacity of `sockaddr_un`.
-const PATH_BYTES_MAX: usize = 107;
 const LINE_BYTES_MAX: usize = 8_192;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,64 +100,77 @@ impl fmt::Display for Role {
 #[derive(Debug)]
 pub(super) struct SocketDirectory {
     path: PathBuf,
-    directory_file: File,
+    directory: Arc<OpenDirectory>,
     identity: String,
     lock: Metadata,
 }
 
 impl SocketDirectory {
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        let directory_file = File::open(path.join("."))?;
-        let (identity, lock) = (identity(&directory_file.metadata()?), fs::metadata(path.join(LOCK_FILE))?);
-        Ok(Self { path: path.to_owned(), directory_file, identity, lock })
+        let directory = OpenDirectory::keep(path)?;
+        let identity = identity(&directory.metadata(".")?);
+        let lock = directory.metadata(LOCK_FILE)?;
+        Ok(Self { path: path.to_owned(), directory, identity, lock })
     }
 
-    /// A path of the socket that is short enough to be its address.
-    fn address(&self) -> PathBuf {
-        let direct = self.path.join(SOCKET_FILE);
-        match direct.as_os_str().len() <= PATH_BYTES_MAX {
-            true => direct,
-            false => format!("/proc/self/fd/{}/{SOCKET_FILE}", self.directory_file.as_raw_fd()).into(),
+    /// The directory's path, if it has not been renamed. It is only needed where /proc is not mounted.
+    fn checked_path(&self) -> io::Result<PathBuf> {
+        let is_same = identity(&fs::metadata(&self.path)?) == self.identity;
+        if is_same { Ok(self.path.clone()) } else { Err(io::ErrorKind::NotFound.into()) }
+    }
+
+    /// Opens the socket's file, and returns a path that leads to that file while it is open. A link in its place is not
+    /// followed: it could lead root to any other socket.
+    fn open_socket(&self) -> io::Result<(File, PathBuf)> {
+        let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        let socket = File::from(openat(&self.directory, SOCKET_FILE, flags, Mode::empty())?);
+        let found = socket.metadata()?;
+        let is_foreign_link = geteuid().is_root() && found.nlink() > 1 && found.uid() != self.lock.uid();
+        if !found.file_type().is_socket() || is_foreign_link {
+            return Err(io::ErrorKind::NotFound.into());
         }
+        let path = path_of(&socket).or_else(|_| self.checked_path().map(|path| path.join(SOCKET_FILE)))?;
+        Ok((socket, path))
     }
 
     /// Binds the socket, with the owner and mode of `.lock`. The caller must hold the lock, so any existing socket was
     /// left by a killed process, or copied.
     pub(super) fn bind(&self) -> io::Result<UnixListener> {
-        let address = self.address();
+        let address = path_of(&self.directory).or_else(|_| self.checked_path())?.join(SOCKET_FILE);
         self.remove_socket();
         let listener = UnixListener::bind(&address)?;
         listener.set_nonblocking(true)?;
+        let (socket, path) = self.open_socket()?;
         // If these fail, only this process's user can connect.
-        let _ = lchown(&address, geteuid().is_root().then_some(self.lock.uid()), Some(self.lock.gid()));
-        let mode = Mode::from_bits_truncate(self.lock.mode() & 0o666);
-        let _ = fchmodat(&self.directory_file, SOCKET_FILE, mode, FchmodatFlags::NoFollowSymlink);
+        let owner = geteuid().is_root().then_some(self.lock.uid().into());
+        let _ = fchownat(&socket, "", owner, Some(self.lock.gid().into()), AtFlags::AT_EMPTY_PATH);
+        let _ = fs::set_permissions(path, fs::Permissions::from_mode(self.lock.mode() & 0o666));
         Ok(listener)
     }
 
     pub(super) fn remove_socket(&self) {
         // A leftover socket is as harmless as after a kill.
-        let _ = unlinkat(&self.directory_file, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
+        let _ = unlinkat(&self.directory, SOCKET_FILE, UnlinkatFlags::NoRemoveDir);
     }
 
-    /// Connects to the socket. A link in its place is not followed: it could lead root to any other socket.
     pub(super) async fn connect(&self) -> io::Result<UnixStream> {
-        let address = self.address();
-        if !fs::symlink_metadata(&address)?.file_type().is_socket() {
-            return Err(io::ErrorKind::NotFound.into());
-        }
-        UnixStream::connect(address).await
+        let (_socket, path) = self.open_socket()?;
+        UnixStream::connect(path).await
     }
 
-    /// Whether a process of `uid` that listens on the socket may write the directory's files.
-    pub(super) fn trusts(&self, uid: u32) -> bool {
+    /// Whether a process of `uid` that listens on the socket may write the directory's files, and so be sent `lock`.
+    pub(super) fn trusts(&self, uid: u32, lock: &LockFile) -> bool {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
-        const STICKY: u32 = 0o1000;
-        let Ok(directory_file) = self.directory_file.metadata() else { return false };
+        let (Ok(directory), Ok(lock)) = (self.directory.metadata("."), fstat(lock)) else { return false };
+        if [0, geteuid().as_raw(), lock.st_uid].contains(&uid) {
+            return true;
+        }
+        // Any file that is in the directory can be given the lock's name, and root can open it.
+        if geteuid().is_root() && lock.st_mode & WRITABLE_BY_OTHERS == 0 {
+            return false;
+        }
         // A user who could create the socket there could also replace every file.
-        let is_shared =
-            directory_file.mode() & WRITABLE_BY_OTHERS != 0 && directory_file.mode() & STICKY == 0;
-        is_shared || [0, geteuid().as_raw(), directory_file.uid(), self.lock.uid()].contains(&uid)
+        is_shared_mode(directory.mode()) || uid == directory.uid()
     }
 
     /// Sends a request with the proof that this process may write the directory.
@@ -217,10 +229,16 @@ impl SocketDirectory {
         let connector =
             fcntl(file, FcntlArg::F_GETFL).map(|flags| OFlag::from_bits_truncate(flags) & OFlag::O_ACCMODE);
         // Looked up by name again: it may have been removed and recreated.
-        let (lock, shown) = (fstatat(&self.directory_file, LOCK_FILE, AtFlags::empty()), fstat(file));
+        let (lock, shown) = (fstatat(&self.directory, LOCK_FILE, AtFlags::empty()), fstat(file));
         let is_lock = matches!((lock, shown), (Ok(lock), Ok(shown)) if (lock.st_dev, lock.st_ino) == (shown.st_dev, shown.st_ino));
         is_lock && connector == Ok(OFlag::O_RDWR)
     }
+}
+
+/// A path that is short enough to be a socket's address, and leads to `file` whatever is renamed.
+fn path_of(file: &impl AsFd) -> io::Result<PathBuf> {
+    let path = PathBuf::from(format!("/proc/self/fd/{}", file.as_fd().as_raw_fd()));
+    path.symlink_metadata().map(|_| path)
 }
 
 fn identity(file: &Metadata) -> String {

@@ -11,8 +11,8 @@ use nix::unistd::geteuid;
 
 use super::*;
 
-const SERVICE: u32 = 4_001;
-const STRANGER: u32 = 4_002;
+pub(super) const SERVICE: u32 = 4_001;
+pub(super) const STRANGER: u32 = 4_002;
 
 #[test]
 fn the_socket_serves_only_who_shows_the_lock_open_for_writing() {
@@ -56,7 +56,7 @@ fn a_command_has_all_rights_beside_a_broker_with_logins_and_is_audited_by_uid() 
 }
 
 /// A directory of [`SERVICE`], and commands of any user on it; `None` unless this is root.
-fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)> {
+pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)> {
     if !geteuid().is_root() {
         eprintln!("skipped: only root can act as other users");
         return None;

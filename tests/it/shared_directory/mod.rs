@@ -1,9 +1,14 @@
 //! Any number of commands on one log directory, as real processes: takeovers, who may take part, and housekeeping.
 
 mod access;
+mod failures;
 mod housekeeping;
+mod links;
+mod renames;
 mod stress;
+mod suspension;
 mod takeover;
+mod teams;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -16,6 +21,7 @@ use nix::unistd::Pid;
 use tempfile::TempDir;
 
 const KLAMM: &str = env!("CARGO_BIN_EXE_klamm");
+const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
 /// A log directory that goes with the test.
 struct Dir {
@@ -66,6 +72,13 @@ impl Dir {
         let mut server = self.start(format!("serve --listen 127.0.0.1:0 {flags}").trim_end());
         assert!(server.line().starts_with("ready "), "{:?}", server.end());
         server
+    }
+
+    /// A `serve`, and its address.
+    fn listening(&self) -> (Running, String) {
+        let mut server = self.start("serve --listen 127.0.0.1:0");
+        let address = server.line().trim_end().split_once("listener=").unwrap().1.to_owned();
+        (server, address)
     }
 
     fn holder(&self) -> Option<i32> {
@@ -135,9 +148,14 @@ impl Running {
 
     /// Suspends it, and waits until all of its threads have stopped.
     fn suspend(&self) {
-        use nix::sys::wait::{WaitPidFlag, waitpid};
-        self.signal(Signal::SIGSTOP);
-        waitpid(Pid::from_raw(self.pid), Some(WaitPidFlag::WUNTRACED)).unwrap();
+        self.suspend_by(Signal::SIGSTOP);
+    }
+
+    fn suspend_by(&self, signal: Signal) {
+        use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+        self.signal(signal);
+        let pid = Pid::from_raw(self.pid);
+        assert_eq!(waitpid(pid, Some(WaitPidFlag::WUNTRACED)), Ok(WaitStatus::Stopped(pid, signal)));
     }
 
     /// Ends its input, and waits for it.

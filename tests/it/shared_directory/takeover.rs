@@ -111,6 +111,7 @@ fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
         .map(|line| dir.run(line, "x\n"));
     for said in new.iter().chain([&running.end()]).map(failed) {
         assert!(said.contains(&format!("(pid {})", holder.pid)) && said.contains("suspended"), "{said}");
+        assert!(!said.contains("-b "), "{said}");
     }
     holder.signal(Signal::SIGCONT);
     holder.send("second");
@@ -124,7 +125,9 @@ fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
     let _held = RealDisk::new().lock(&dir.path.join(".lock")).unwrap();
     let said = failed(&dir.run("produce a --timeout 300ms", "y\n"));
     assert!(
-        said.contains(&format!("(pid {})", std::process::id())) && said.contains("older klamm"),
+        said.contains(&format!("(pid {})", std::process::id()))
+            && said.contains("older klamm")
+            && !said.contains("-b "),
         "{said}"
     );
 }

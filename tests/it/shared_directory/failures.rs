@@ -1,0 +1,139 @@
+//! A failed sync or write, and a segment that is removed, are final for every command that uses the directory.
+
+use super::*;
+
+/// Fails the syncs of topic `b`, and only in the process that loads it.
+const FAILING_SYNC: &str = r#"
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+int fdatasync(int fd) {
+    char link[64], path[4096] = {0};
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/b-0/00000000000000000000.log")) {
+        errno = EIO;
+        return -1;
+    }
+    return syscall(SYS_fdatasync, fd);
+}
+"#;
+
+fn with_failing_sync(dir: &Dir, line: &str) -> Command {
+    let source = dir.above.path().join("failing.c");
+    let library = source.with_extension("so");
+    fs::write(&source, FAILING_SYNC).unwrap();
+    succeeded(
+        &Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).output().unwrap(),
+    );
+    let mut command = dir.command(line);
+    command.env("LD_PRELOAD", library);
+    command
+}
+
+#[track_caller]
+fn assert_names_the_sync(output: &Output) {
+    let said = failed(output);
+    assert!(said.contains(&format!("b-0/{FIRST_SEGMENT}: Input/output error")), "{said}");
+}
+
+#[test]
+fn no_attached_command_syncs_again_after_the_holders_sync_has_failed() {
+    let dir = Dir::new();
+    let mut holder = Running::start(&mut with_failing_sync(&dir, "produce a --report"));
+    holder.send("first");
+    let [mut idle, mut busy, mut suspended] =
+        ["b", "b", "c"].map(|topic| dir.writer(&format!("produce {topic}")));
+    suspended.suspend();
+    assert_names_the_sync(&holder.end());
+    assert_names_the_sync(&idle.end());
+    busy.write("second\n");
+    assert_names_the_sync(&busy.end());
+
+    let mut later = dir.writer("produce b");
+    assert_names_the_sync(&suspended.end_by(Signal::SIGCONT));
+    succeeded(&later.end());
+    dir.well("verify", "");
+}
+
+#[test]
+fn a_failed_sync_of_serve_is_final_too() {
+    let dir = Dir::new();
+    let mut server = Running::start(&mut with_failing_sync(&dir, "serve --listen 127.0.0.1:0"));
+    server.line();
+    let [mut first, mut second] = [dir.writer("produce b"), dir.writer("produce b")];
+    assert_names_the_sync(&first.end());
+    server.end_by(Signal::SIGKILL);
+    assert_names_the_sync(&second.end());
+}
+
+#[test]
+fn a_failure_reaches_a_command_that_only_knew_an_earlier_holder() {
+    let dir = Dir::new();
+    let [mut holder, mut idle] = [dir.writer("produce a"), dir.writer("produce b")];
+    holder.end_by(Signal::SIGKILL);
+    failed(&run(&mut with_failing_sync(&dir, "produce a"), "x\n"));
+    assert_names_the_sync(&idle.end());
+}
+
+#[test]
+fn a_failure_is_final_even_if_the_lock_file_was_removed() {
+    let dir = Dir::new();
+    let mut holder = Running::start(&mut with_failing_sync(&dir, "produce a --report"));
+    holder.send("first");
+    let mut other = dir.writer("produce b");
+    fs::remove_file(dir.path.join(".lock")).unwrap();
+    failed(&holder.end());
+    assert_names_the_sync(&other.end());
+}
+
+/// What another program may do to the segment at a path.
+const LOSSES: [fn(&Path); 5] = [
+    |segment| fs::remove_file(segment).unwrap(),
+    |segment| fs::write(segment, "").unwrap(),
+    |segment| fs::rename(segment, segment.with_extension("old")).unwrap(),
+    |segment| fs::remove_dir_all(segment.parent().unwrap()).unwrap(),
+    |segment| fs::remove_dir_all(segment.ancestors().nth(2).unwrap()).unwrap(),
+];
+
+#[test]
+fn a_holder_fails_when_its_segment_is_lost() {
+    for (number, lose) in LOSSES.iter().enumerate() {
+        for more in ["", "second\n"] {
+            let dir = Dir::new();
+            let mut holder = dir.writer("produce b");
+            lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
+            holder.write(more);
+            let output = holder.end();
+            assert_eq!(output.status.code(), Some(1), "loss {number}, then {more:?}: {output:?}");
+        }
+    }
+}
+
+#[test]
+fn an_attached_command_fails_when_its_segment_is_lost_even_after_a_sync() {
+    for (number, lose) in LOSSES.iter().enumerate() {
+        let dir = Dir::new();
+        let _server = dir.serve("");
+        let mut attached = dir.writer("produce b");
+        dir.well("produce a", "syncs everything\n");
+        lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
+        let output = attached.end();
+        assert_eq!(output.status.code(), Some(1), "loss {number}: {output:?}");
+    }
+}
+
+#[test]
+fn serve_acknowledges_nothing_into_a_removed_or_emptied_segment() {
+    for lose in &LOSSES[..2] {
+        let dir = Dir::new();
+        let (mut server, address) = dir.listening();
+        let line = format!("produce b -b {address} -X delivery.timeout.ms=2000");
+        dir.well("produce b", "first\n");
+        lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
+        failed(&dir.run(&line, "second\n"));
+        let said = failed(&server.end());
+        assert!(said.contains(&format!("{FIRST_SEGMENT}: another program has")), "{said}");
+    }
+}

@@ -1,0 +1,144 @@
+//! Root in another user's directory: links lead it only where that user could go.
+
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, symlink};
+
+use super::access::{SERVICE, of_service};
+use super::*;
+
+const SECRET: &str = "only for root\n";
+
+/// A directory of root with one file. Root's group may write both, which must not help either.
+fn of_root(dir: &Dir) -> (PathBuf, PathBuf) {
+    let folder = dir.above.path().join("root");
+    let file = folder.join("secret");
+    fs::create_dir(&folder).unwrap();
+    fs::write(&file, SECRET).unwrap();
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o775)).unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o660)).unwrap();
+    (folder, file)
+}
+
+#[track_caller]
+fn assert_untouched(folder: &Path, case: &str) {
+    let found = entries(folder);
+    let [(path, file)] = &found[..] else { panic!("{case}: {found:?}") };
+    assert_eq!((file.uid(), file.mode() & 0o777), (0, 0o660), "{case}");
+    assert_eq!(fs::read_to_string(path).unwrap(), SECRET, "{case}");
+}
+
+fn link_as_owner(target: &Path, link: &Path) {
+    let _ = fs::remove_file(link);
+    symlink(target, link).unwrap();
+    lchown(link, Some(SERVICE), Some(SERVICE)).unwrap();
+}
+
+#[test]
+fn root_writes_no_file_through_a_symbolic_or_hard_link() {
+    let Some((template, _)) = of_service() else { return };
+    template.well("produce a", "x\n");
+    let (folder, secret) = of_root(&template);
+    let segment = format!("a-0/{FIRST_SEGMENT}");
+    let cases = [
+        ("recovery-point-offset-checkpoint.tmp", "produce a"),
+        (".kafka_cleanshutdown.tmp", "topics create b"),
+        ("replication-offset-checkpoint.tmp", "consume a -g g -e"),
+        (".lock", "produce a"),
+        (&segment, "produce a"),
+        (&segment, "verify --repair"),
+        ("a-0/00000000000000000000.index", "verify --repair"),
+    ];
+    let links: [fn(&Path, &Path); 2] = [link_as_owner, |target, link| {
+        let _ = fs::remove_file(link);
+        fs::hard_link(target, link).unwrap();
+    }];
+    for (name, line) in cases {
+        for link in links {
+            let dir = Dir::new();
+            succeeded(&Command::new("cp").arg("-a").args([&template.path, &dir.path]).output().unwrap());
+            link(&secret, &dir.path.join(name));
+            let output = dir.run(line, "y\n");
+            assert_untouched(&folder, &format!("{name}, {line}: {output:?}"));
+            let is_copy = |path: &Path| {
+                path.extension().is_some_and(|it| it == "kept")
+                    && fs::read(path).unwrap() == SECRET.as_bytes()
+            };
+            assert!(
+                !entries(&dir.path).iter().any(|(path, file)| file.uid() != 0 && is_copy(path)),
+                "{name}, {line}"
+            );
+        }
+    }
+}
+
+#[test]
+fn root_creates_nothing_through_a_linked_directory_and_says_why() {
+    let Some((dir, _)) = of_service() else { return };
+    dir.well("produce a", "x\n");
+    let (folder, _) = of_root(&dir);
+    fs::remove_dir_all(dir.path.join("a-0")).unwrap();
+    link_as_owner(&folder, &dir.path.join("a-0"));
+    let said = failed(&dir.run("produce a", "y\n"));
+    assert!(said.contains(&format!("a-0 is a link that uid {SERVICE} controls")), "{said}");
+    assert_untouched(&folder, "a partition");
+
+    let link = dir.above.path().join("link");
+    link_as_owner(&folder, &link);
+    for path in [link.join("below"), link] {
+        for line in ["produce a", "serve --listen 127.0.0.1:0", "serve --listen 127.0.0.1:0 --tls"] {
+            let said = failed(&dir.run(&format!("{line} -d {}", path.display()), "y\n"));
+            assert!(said.contains("link is a link"), "{line}: {said}");
+            assert_untouched(&folder, line);
+        }
+    }
+}
+
+#[test]
+fn serve_writes_neither_its_audit_log_nor_client_files_through_a_link() {
+    let Some((dir, _)) = of_service() else { return };
+    let (folder, secret) = of_root(&dir);
+    let audit = dir.path.join("audit.json");
+    link_as_owner(&secret, &audit);
+    failed(&dir.run(&format!("serve --listen 127.0.0.1:0 --audit-log {}", audit.display()), ""));
+    link_as_owner(&secret, &dir.path.join("client.properties"));
+    failed(&dir.run("serve --listen 127.0.0.1:0 --user anna", ""));
+    assert!(dir.path.join("client.properties").is_symlink(), "its lines were copied for the owner");
+    assert_untouched(&folder, "serve");
+}
+
+#[test]
+fn root_passes_no_file_of_its_own_to_the_owners_socket() {
+    let Some((dir, as_user)) = of_service() else { return };
+    let mut holder = Running::start(&mut as_user(&dir, SERVICE, "produce a --report"));
+    holder.send("first");
+    let (_, secret) = of_root(&dir);
+    fs::set_permissions(&secret, fs::Permissions::from_mode(0o600)).unwrap();
+    let lock = dir.path.join(".lock");
+    link_as_owner(&secret, &lock);
+    assert!(failed(&dir.run("produce a", "linked\n")).contains(".lock is a link"));
+    fs::rename(&secret, &lock).unwrap();
+    assert!(failed(&dir.run("produce a", "renamed\n")).contains("the process at its socket"));
+    succeeded(&holder.end());
+    assert_eq!(dir.well("consume a -e", ""), "first\n");
+}
+
+#[test]
+fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
+    let Some((dir, as_user)) = of_service() else { return };
+    dir.well("produce a", "first\n");
+    dir.well("produce copied", "first\n");
+    succeeded(&Command::new("chown").args(["-R", "0:0"]).arg(dir.path.join("copied-0")).output().unwrap());
+    let disk = dir.above.path().join("disk");
+    fs::create_dir(&disk).unwrap();
+    chown(&disk, Some(SERVICE), Some(SERVICE)).unwrap();
+    fs::rename(dir.path.join("a-0"), disk.join("a-0")).unwrap();
+    link_as_owner(&disk.join("a-0"), &dir.path.join("a-0"));
+    link_as_owner(&dir.path, &disk.join("link"));
+
+    let (_, secret) = of_root(&dir);
+    dir.well(&format!("produce a {} -d {}", secret.display(), disk.join("link").display()), "");
+    dir.well("produce copied", "second\n");
+    dir.well("topics delete copied --execute", "");
+    succeeded(&run(&mut as_user(&dir, SERVICE, "produce a"), "owner\n"));
+    assert_eq!(dir.well("consume a -e", ""), format!("first\n{SECRET}owner\n"));
+    assert!(entries(&disk).iter().all(|(_, file)| file.uid() == SERVICE));
+}

@@ -1,0 +1,101 @@
+//! A writer keeps to its own directory when that is renamed, and leaves alone the one that takes its name.
+
+use super::*;
+
+const SMALL_SEGMENTS: &str = "topics create t --config segment.bytes=1048576";
+
+/// Enough for several segments.
+fn many() -> String {
+    (0..3_000).map(|number| format!("{number:01000}\n")).collect()
+}
+
+/// Renames the directory, and makes another at its path. Returns the renamed one.
+fn rotate(dir: &Dir) -> Dir {
+    let renamed = Dir::new();
+    fs::rename(&dir.path, &renamed.path).unwrap();
+    dir.well("produce t", "successor\n");
+    renamed
+}
+
+#[track_caller]
+fn assert_both_are_whole(renamed: &Dir, records: &str, successor: &Dir) {
+    assert!(renamed.well("consume t -e", "") == records, "records are missing");
+    successor.well("produce t", "again\n");
+    assert_eq!(successor.well("consume t -e", ""), "successor\nagain\n");
+    for dir in [renamed, successor] {
+        dir.well("verify", "");
+    }
+}
+
+#[test]
+fn a_holder_and_an_attached_command_keep_to_their_directory() {
+    let dir = Dir::new();
+    dir.well(SMALL_SEGMENTS, "");
+    let [mut holder, mut attached] = [dir.writer("produce t"), dir.writer("produce t")];
+    let renamed = rotate(&dir);
+    many().lines().for_each(|line| assert!(attached.write(&format!("{line}\n"))));
+    succeeded(&attached.end());
+    renamed.well("produce t", "by the new name\n");
+    holder.send("last");
+    succeeded(&holder.end());
+    assert_both_are_whole(&renamed, &format!("first\nfirst\n{}by the new name\nlast\n", many()), &dir);
+}
+
+#[test]
+fn a_command_takes_over_the_renamed_directory_while_another_holds_its_name() {
+    for signal in [Signal::SIGINT, Signal::SIGKILL] {
+        let dir = Dir::new();
+        let [mut holder, mut attached] = [dir.writer("produce a"), dir.writer("produce t")];
+        let renamed = rotate(&dir);
+        let mut of_successor = dir.writer("produce a");
+        holder.end_by(signal);
+        attached.send("second");
+        assert_eq!(renamed.holder(), Some(attached.pid));
+        succeeded(&attached.end());
+        succeeded(&of_successor.end());
+        assert_both_are_whole(&renamed, "first\nsecond\n", &dir);
+    }
+}
+
+#[test]
+fn a_removed_directory_is_not_confused_with_a_new_one() {
+    let dir = Dir::new();
+    let [mut holder, mut attached] = [dir.writer("produce a"), dir.writer("produce t")];
+    holder.end_by(Signal::SIGKILL);
+    fs::remove_dir_all(&dir.path).unwrap();
+    dir.well("produce t", "successor\n");
+    attached.write("second\n");
+    failed(&attached.end());
+    assert_eq!(dir.well("consume t -e", ""), "successor\n");
+}
+
+#[test]
+fn serve_keeps_to_its_directory() {
+    let dir = Dir::new();
+    let (mut server, address) = dir.listening();
+    let renamed = rotate(&dir);
+    dir.well(&format!("{SMALL_SEGMENTS} -b {address}"), "");
+    dir.well(&format!("produce t -b {address}"), &many());
+    succeeded(&server.end_by(Signal::SIGTERM));
+    assert_both_are_whole(&renamed, &many(), &dir);
+}
+
+#[test]
+fn a_backup_keeps_to_its_directory() {
+    let (source, dir) = (Dir::new(), Dir::new());
+    let (_server, address) = source.listening();
+    source.well("produce a", "x\n");
+    let mut backup =
+        source.start(&format!("backup -b {address} {} --follow --interval 100ms", dir.path.display()));
+    let wait_for = |dir: &Dir, topic: &str| {
+        while dir.run(&format!("consume {topic} -e"), "").stdout.is_empty() {
+            assert!(Path::new(&format!("/proc/{}/cwd", backup.pid)).exists(), "the backup has ended");
+        }
+    };
+    wait_for(&dir, "a");
+    let renamed = rotate(&dir);
+    source.well("produce t", "later\n");
+    wait_for(&renamed, "t");
+    succeeded(&backup.end_by(Signal::SIGTERM));
+    assert_both_are_whole(&renamed, "later\n", &dir);
+}
