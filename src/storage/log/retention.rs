@@ -28,13 +28,20 @@ impl Log {
     /// `log-start-offset-checkpoint` before deleting them: a power failure that restores only some of their files then
     /// leaves no gap.
     pub fn expire_segments(&mut self, now_ms: i64) -> Result<bool, StorageError> {
+        self.expire_segments_keeping(Offset(i64::MAX), now_ms)
+    }
+
+    /// Like [`Log::expire_segments`], but the records from `kept_from` on do not expire by age.
+    pub fn expire_segments_keeping(&mut self, kept_from: Offset, now_ms: i64) -> Result<bool, StorageError> {
         if self.is_being_cleaned() {
             return Ok(false);
         }
         let mut due = self.count_below_log_start();
         if self.options.delete_old_segments && self.copy_mode != CopyMode::Restore {
-            due =
-                due.max(self.count_retention_ms_breached(now_ms)?).max(self.count_retention_size_breached());
+            let before_kept =
+                self.count_while(|_, next| next.map_or(self.log_end_offset, |next| next.base) <= kept_from);
+            let too_old = self.count_retention_ms_breached(now_ms)?.min(before_kept);
+            due = due.max(too_old).max(self.count_retention_size_breached());
         }
         if due == self.segments.len() {
             self.roll_at(self.log_end_offset, now_ms)?;
