@@ -25,4 +25,5 @@ pub mod quotas;
 pub mod runtime;
 pub mod schemas;
 pub mod text_file;
+pub mod topic_defaults;
 pub mod topics;

@@ -1,17 +1,35 @@
 //! Safe defaults for a log directory adopted from Apache Kafka without its `server.properties`. Defaults that delete
 //! records may not have applied there, so they are disabled until the operator sets them: in a file, with a flag,
-//! dynamically, or per topic.
+//! dynamically, or per topic. The same holds for a directory that commands created, which apply no such default.
 
 use super::authorizer::{CLASS, STANDARD_AUTHORIZER};
 use super::broker::BrokerConfig;
 use super::layers::BrokerLayers;
 
+pub(super) const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
+/// The key has no value for "forever".
+pub(super) const OFFSETS_KEPT: &str = "2147483647";
+
 /// Each key that deletes by default, the value that deletes nothing, and its synonyms. Size-based retention and
 /// compaction are off by default anyway.
 const DELETING: &[(&str, &str, &[&str])] = &[
     ("log.retention.ms", "-1", &["log.retention.ms", "log.retention.minutes", "log.retention.hours"]),
-    ("offsets.retention.minutes", "2147483647", &["offsets.retention.minutes"]),
+    (OFFSETS_RETENTION, OFFSETS_KEPT, &[OFFSETS_RETENTION]),
 ];
+
+impl BrokerLayers {
+    /// Returns the keys that were changed.
+    pub(super) fn disable_builtin_retention(&mut self) -> Vec<&'static str> {
+        let mut changed = Vec::new();
+        for (key, off, same) in DELETING {
+            if !same.iter().any(|name| self.fixed.contains_key(*name)) {
+                self.fixed.insert((*key).to_owned(), (*off).to_owned());
+                changed.push(*key);
+            }
+        }
+        changed
+    }
+}
 
 impl BrokerConfig {
     /// This configuration with the standard authorizer, for a cluster that has ACLs. `None` if a file was given or
@@ -26,21 +44,23 @@ impl BrokerConfig {
         self.rebuilt(layers)
     }
 
-    /// This configuration with deletion by default disabled, and the keys that were changed. Changes nothing if a file
-    /// was given.
+    /// Whether a `server.properties` was given.
+    #[must_use]
+    pub fn has_file(&self) -> bool {
+        self.layers().has_file
+    }
+
+    /// Like [`Self::without_builtin_retention`], but changes nothing if a file was given.
     #[must_use]
     pub fn with_unknown_file(self) -> (Self, Vec<&'static str>) {
+        if self.has_file() { (self, Vec::new()) } else { self.without_builtin_retention() }
+    }
+
+    /// This configuration with deletion by default disabled, and the keys that were changed.
+    #[must_use]
+    pub fn without_builtin_retention(self) -> (Self, Vec<&'static str>) {
         let mut layers = self.layers().clone();
-        if layers.has_file {
-            return (self, Vec::new());
-        }
-        let mut changed = Vec::new();
-        for (key, off, same) in DELETING {
-            if !same.iter().any(|name| layers.fixed.contains_key(*name)) {
-                layers.fixed.insert((*key).to_owned(), (*off).to_owned());
-                changed.push(*key);
-            }
-        }
+        let changed = layers.disable_builtin_retention();
         match self.rebuilt(layers) {
             Some(built) => (built, changed),
             None => (self, Vec::new()),

@@ -56,6 +56,10 @@ pub(super) struct BrokerLayers {
     pub fixed: BTreeMap<String, String>,
     /// There was a file.
     pub has_file: bool,
+    /// The broker runs inside a command.
+    pub is_command: bool,
+    /// The log directory may be served with topic defaults that are not in `fixed`.
+    pub lacks_defaults: bool,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
     /// Dynamic, for all brokers.

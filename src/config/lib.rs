@@ -31,6 +31,7 @@ mod password;
 pub mod properties;
 mod quorum;
 mod quotas;
+mod recorded;
 mod replication;
 mod sasl;
 mod share;
@@ -67,6 +68,7 @@ pub use nearest::{edit_distance, nearest, suggest};
 pub use password::Password;
 pub use quorum::{ControllerAddress, QuorumConfig};
 pub use quotas::QuotaWindows;
+pub use recorded::{RecordedDefaults, TOPIC_DEFAULTS_FILE};
 pub use replication::ReplicationConfig;
 pub use sasl::{
     CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, JwksRefresh, ListenerSasl, OAuthBearerConfig, SaslMechanism,

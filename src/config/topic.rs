@@ -62,6 +62,11 @@ const DELETING: &[&str] = &[
 const COMPACTING: &[&str] =
     &["delete.retention.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms"];
 
+const CLEANUP_POLICY: &str = "cleanup.policy";
+
+/// Keys that determine which records a compaction keeps. The others only determine when it runs.
+const KEEPING_IN_COMPACTION: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
+
 /// The message suffix that says what klamm suspends while this broker setting is invalid.
 #[must_use]
 pub fn consequence_for_topics(error: &ConfigError) -> &'static str {
@@ -139,7 +144,7 @@ impl TopicConfig {
 
     pub(super) fn resolve_layers(layers: &BrokerLayers, overrides: &BTreeMap<String, String>) -> Self {
         let view = View { layers, overrides };
-        let policy = view.list("cleanup.policy");
+        let policy = view.list(CLEANUP_POLICY);
         let has = |word: &str| policy.iter().any(|item| item == word);
         let read = Self {
             cleanup_policy: CleanupPolicy { delete: has("delete"), compact: has("compact") },
@@ -169,7 +174,7 @@ impl TopicConfig {
             min_insync_replicas: i32::try_from(view.integer("min.insync.replicas")).unwrap_or(i32::MAX),
             preallocate: view.value("preallocate") == Value::Boolean(true),
             retention_bytes: u64::try_from(view.integer("retention.bytes")).ok(),
-            retention_ms: Some(view.integer("retention.ms")).filter(|ms| *ms >= 0),
+            retention_ms: view.retention_ms(),
             schema_validation: ["confluent.key.schema.validation", "confluent.value.schema.validation"]
                 .map(|name| view.value(name) == Value::Boolean(true)),
             segment_bytes: view.segment_bytes(),
@@ -180,13 +185,33 @@ impl TopicConfig {
             unclean_leader_election_enable: view.value("unclean.leader.election.enable")
                 == Value::Boolean(true),
         };
-        if DELETING.iter().any(|name| view.is_invalid(name)) {
+        if DELETING.iter().any(|name| view.is_invalid(name)) || view.is_unknown(CLEANUP_POLICY) {
             read.deleting_nothing()
-        } else if COMPACTING.iter().any(|name| view.is_invalid(name)) {
+        } else if COMPACTING.iter().any(|name| view.is_invalid(name))
+            || KEEPING_IN_COMPACTION.iter().any(|name| view.is_unknown(name))
+        {
             Self { min_compaction_lag_ms: i64::MAX, ..read }
         } else {
             read
         }
+    }
+
+    /// The keys whose unknown defaults keep `broker` from applying the topic's retention or compaction.
+    #[must_use]
+    pub fn unknown_defaults(
+        broker: &BrokerConfig,
+        overrides: &BTreeMap<String, String>,
+    ) -> Vec<&'static str> {
+        let view = View { layers: broker.layers(), overrides };
+        let mut needed = Vec::new();
+        if view.retention_ms().is_some() || view.integer("retention.bytes") >= 0 {
+            needed.push(CLEANUP_POLICY);
+        }
+        if view.list(CLEANUP_POLICY).iter().any(|policy| policy == "compact") {
+            needed.extend(KEEPING_IN_COMPACTION);
+        }
+        needed.retain(|name| view.is_unknown(name));
+        needed
     }
 
     /// Disables retention and compaction.
@@ -296,6 +321,22 @@ impl View<'_> {
             Value::Integer(number) => Value::Integer(number.saturating_mul(unit)),
             value => value,
         })
+    }
+
+    /// Whether the topic or the broker sets the key.
+    pub(super) fn is_set(&self, name: &str) -> bool {
+        self.overrides.contains_key(name)
+            || broker_keys(name).into_iter().any(|(synonym, _)| self.layers.set(synonym).is_some())
+    }
+
+    /// Whether the value may come from a `server.properties` that this broker has not seen.
+    fn is_unknown(&self, name: &str) -> bool {
+        self.layers.lacks_defaults && !self.is_set(name)
+    }
+
+    fn retention_ms(&self) -> Option<i64> {
+        let applies = !self.layers.is_command || self.is_set("retention.ms");
+        Some(self.integer("retention.ms")).filter(|ms| applies && *ms >= 0)
     }
 
     /// Whether the value with the highest precedence is invalid.

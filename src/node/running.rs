@@ -11,8 +11,8 @@ use klamm_net::socket::Socket;
 use klamm_net::tls::TlsServer;
 use klamm_security::Principal;
 use klamm_server::{
-    AuditFile, AuditLog, Certificates, ControllerListener, MetricsListener, RunningBroker, SchemaValidator,
-    VerifyTransactions, Work, inter_broker_address,
+    AuditFile, AuditLog, Certificates, ControllerListener, Expiry, MetricsListener, RunningBroker,
+    SchemaValidator, VerifyTransactions, Work, inter_broker_address,
 };
 use klamm_storage::StorageError;
 use klamm_types::Boxed;
@@ -195,8 +195,8 @@ impl RunningNode {
     }
 
     /// See [`RunningBroker::maintain`].
-    pub fn maintain(&mut self) -> Work<()> {
-        self.broker_mut().map_or_else(no_work, RunningBroker::maintain)
+    pub fn maintain(&mut self, expiry: Expiry) -> Work<()> {
+        self.broker_mut().map_or_else(no_work, |broker| broker.maintain(expiry))
     }
 
     /// Resolves when the node can no longer serve because its log directories have failed.

@@ -52,5 +52,6 @@ pub use self::running_broker::{
     AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Work, abbreviated_list,
 };
 pub use self::schema_check::{NamedSchema, SchemaValidator};
+pub use self::tasks::housekeeping::Expiry;
 pub use self::tasks::leaderless;
 pub use self::transactions::verifier::{PendingVerification, VerifyTransactions};

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+pub use klamm_config::TOPIC_DEFAULTS_FILE;
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 use thiserror::Error;
 

@@ -161,8 +161,7 @@ impl Directory {
             match image.configs(&ConfigResource::topic(topic.as_str())).get("cleanup.policy") {
                 Some(policy) => policy.contains("compact"),
                 None => *self.compacts_by_default.get_or_init(|| {
-                    let broker =
-                        image.broker_config(&BrokerConfig::default(), self.node().map(|node| node.0));
+                    let broker = crate::topic_defaults::broker_config(self.path(), image, None);
                     broker.topic_defaults.cleanup_policy.compact
                 }),
             }
@@ -437,8 +436,7 @@ impl Directory {
         self.image.as_ref().with_context(|| self.missing_metadata_message())
     }
 
-    /// The configuration of an entity. Static broker settings are not stored in a log directory, so they are not
-    /// included.
+    /// The configuration of an entity. Of the static broker settings, a log directory has only the topic defaults.
     ///
     /// Fails if there is no metadata log or the entity does not exist.
     pub fn configs(&self, entity: &Entity) -> anyhow::Result<Vec<ConfigView>> {
@@ -468,13 +466,14 @@ impl Directory {
         Ok(described.into_iter().map(view_of).collect())
     }
 
-    /// The defaults with the dynamic broker configuration applied.
+    /// The defaults with the recorded and the dynamic broker configuration applied.
     fn broker_config(&self, image: &Image, broker: Option<&str>) -> anyhow::Result<BrokerConfig> {
-        Ok(image.broker_config(&BrokerConfig::default(), broker.map(str::parse).transpose()?))
+        Ok(crate::topic_defaults::broker_config(self.path(), image, broker.map(str::parse).transpose()?))
     }
 
     fn min_insync_replicas(&self, overrides: &BTreeMap<String, String>) -> Option<usize> {
-        let config = self.broker_config(self.image.as_ref()?, None).ok()?;
+        // Called for each topic, and its default is never among the recorded ones.
+        let config = self.image.as_ref()?.broker_config(&BrokerConfig::default(), None);
         usize::try_from(TopicConfig::resolve(&config, overrides).min_insync_replicas).ok()
     }
 }

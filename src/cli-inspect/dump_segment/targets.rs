@@ -93,7 +93,7 @@ impl Discovered {
                 }
                 Some(content) => files.push(Target::new(path, content, partition.clone())),
                 None if entry.is_dir => folders.push(path),
-                None if Content::is_socket(&entry.name) => {}
+                None if Content::is_socket(&entry.name) || Content::is_topic_defaults(&entry.name) => {}
                 None => self.ignored.push(path),
             }
         }

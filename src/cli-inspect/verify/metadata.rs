@@ -20,7 +20,6 @@ use klamm_types::{Offset, Uuid};
 
 const READ_BYTES: usize = 1 << 20;
 const CLEANUP_POLICY: &str = "cleanup.policy";
-const CLEANUP_POLICY_DEFAULT: &str = "log.cleanup.policy";
 
 /// The directory of the metadata log.
 pub(super) fn metadata_folder(directory: &Path) -> PathBuf {
@@ -37,7 +36,7 @@ pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetad
     }
     let log = LogReader::in_dir(Arc::clone(disk), &folder);
     let (mut known, finding) = match read_image(&**disk, &log) {
-        Ok(image) => (known(&image), None),
+        Ok(image) => (known(&image, directory), None),
         Err(error) => {
             let what = format!("the cluster's metadata cannot be read: {error:#}");
             let known = KnownMetadata { is_unreadable: true, ..KnownMetadata::default() };
@@ -123,15 +122,15 @@ fn known_partition(partition: &PartitionRegistration) -> KnownPartition {
     }
 }
 
-fn known(image: &Image) -> KnownMetadata {
-    let default = image.configs(&ConfigResource::cluster_default());
-    let default = default.get(CLEANUP_POLICY_DEFAULT);
+fn known(image: &Image, directory: &Path) -> KnownMetadata {
+    let broker = klamm_cli_base::topic_defaults::broker_config(directory, image, None);
+    let compacts_by_default = broker.topic_defaults.cleanup_policy.compact;
     let topics = image.topics().iter().map(|topic| {
         let configs = image.configs(&ConfigResource::topic(topic.name.as_str()));
-        let policy = configs.get(CLEANUP_POLICY).or(default);
+        let policy = configs.get(CLEANUP_POLICY);
         let known = KnownTopic {
             id: topic.id,
-            is_compacted: policy.is_some_and(|policy| policy.contains("compact")),
+            is_compacted: policy.map_or(compacts_by_default, |policy| policy.contains("compact")),
             is_tiered: image.is_tiered(topic.name.as_str()),
             partitions: topic
                 .partitions

@@ -77,6 +77,12 @@ impl Content {
         name.starts_with(SOCKET_FILE)
     }
 
+    /// Whether this is the file in which klamm records a directory's topic defaults.
+    #[must_use]
+    pub fn is_topic_defaults(name: &str) -> bool {
+        name == klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE
+    }
+
     fn of_numbered(name: &str) -> Option<Self> {
         let (stem, suffix) = name.split_once('.')?;
         if let Some((offset, epoch)) = stem.split_once('-') {

@@ -188,7 +188,7 @@ impl Plan {
                 | Content::Lock
                 | Content::QuorumState,
             ) => Ok(()),
-            _ if is_backup_file(name) => Ok(()),
+            _ if is_backup_file(name) || name == klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Nothing);
                 self.findings.push(note.with_severity(Severity::Note));

@@ -9,7 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, Layers, STANDARD_AUTHORIZER};
-use klamm_server::Work;
+use klamm_server::{Expiry, Work};
 use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
 use rustix::net::sockopt::set_socket_send_buffer_size;
@@ -64,11 +64,20 @@ type Started = Result<Option<(RunningNode, LockHolder)>, EmbeddedError>;
 impl Broker {
     /// Starts a broker without a listener in the background, unless another process gets the lock first.
     pub(super) fn start(dir: &Path) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, Expiry::OfEarlierRecords)
+    }
+
+    /// Like [`Self::start`], for a command that may already have written through another broker.
+    pub(super) fn succeed(dir: &Path) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, Expiry::BySizeOnly)
+    }
+
+    fn without_listener(dir: &Path, expiry: Expiry) -> Result<Self, EmbeddedError> {
         if let Some(unwritable) = unwritable_partition(dir) {
             return Err(unwritable.into());
         }
         let (options, dir) = (NodeOptions::new(config(dir, Layers::default())?), dir.to_owned());
-        Self::spawn(async move || {
+        Self::spawn(expiry, async move || {
             LockHolder::try_start(NodeOptions { listens: false, ..options })
                 .await
                 .or_else(|error| start_failed(&dir, error))
@@ -78,12 +87,15 @@ impl Broker {
     /// Starts a broker with a TCP listener in the background, taking over from a command that holds the directory.
     pub(super) fn listening(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
         let config = config(dir, Layers { listen: vec!["127.0.0.1:0".to_owned()], ..Layers::default() })?;
-        Self::spawn(async move || {
+        Self::spawn(Expiry::OfEarlierRecords, async move || {
             LockHolder::take_over(|| NodeOptions::new(config.clone()), timeout).await.map(Some)
         })
     }
 
-    fn spawn(start: impl AsyncFnOnce() -> Started + Send + 'static) -> Result<Self, EmbeddedError> {
+    fn spawn(
+        expiry: Expiry,
+        start: impl AsyncFnOnce() -> Started + Send + 'static,
+    ) -> Result<Self, EmbeddedError> {
         let ((controls, received), (states, state)) = (unbounded_channel(), watch::channel(State::Starting));
         let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
             let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
@@ -92,7 +104,7 @@ impl Broker {
                     let Some((node, holder)) = start().await? else { return Ok(StopReason::Replaced) };
                     let address = node.ready().listeners.first().map(ToString::to_string);
                     states.send_replace(State::Serving(address.unwrap_or_default()));
-                    serve(node, holder, received).await
+                    serve(node, holder, received, expiry).await
                 })
             });
             states.send_replace(State::Ended(reason.map_err(Arc::new)));
@@ -160,13 +172,14 @@ async fn serve(
     mut node: RunningNode,
     mut holder: LockHolder,
     mut controls: UnboundedReceiver<Control>,
+    expiry: Expiry,
 ) -> Result<StopReason, EmbeddedError> {
     let mut housekeeping: Work<()> = Box::pin(pending());
     let reason = loop {
         tokio::select! {
             control = controls.recv() => match control {
                 Some(Control::Attach(stream)) => node.attach_command(UnixStream::from_std(stream)?, geteuid().as_raw()),
-                Some(Control::Finish) => housekeeping = node.maintain(),
+                Some(Control::Finish) => housekeeping = node.maintain(expiry),
                 Some(Control::Stop) | None => break StopReason::Replaced,
             },
             request = holder.next() => holder.handle(request, &mut node),
@@ -196,9 +209,8 @@ fn start_failed(dir: &Path, error: StartError) -> Started {
     }
 }
 
-/// Nothing is deleted by default retention, because the directory's server may have a configuration file that retains
-/// more. Write access to the directory grants every permission, whatever the ACLs say. A group has no other members to
-/// wait for.
+/// Write access to the directory grants every permission, whatever the ACLs say. A group has no other members to wait
+/// for. The start adds the directory's topic defaults.
 fn config(dir: &Path, layers: Layers) -> Result<BrokerConfig, EmbeddedError> {
     let flags = [
         ("authorizer.class.name", STANDARD_AUTHORIZER),
@@ -207,7 +219,7 @@ fn config(dir: &Path, layers: Layers) -> Result<BrokerConfig, EmbeddedError> {
     ];
     let flags = flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
     let (config, _) = BrokerConfig::load(Layers { dirs: vec![PathBuf::from(dir)], flags, ..layers })?;
-    Ok(config.with_unknown_file().0)
+    Ok(config.for_command())
 }
 
 #[cfg(test)]

@@ -221,5 +221,5 @@ fn take_over(dir: &Path) -> Result<Broker, EmbeddedError> {
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         return Err(EmbeddedError::NotLogDirectory(dir.to_owned()));
     }
-    Broker::start(dir)
+    Broker::succeed(dir)
 }

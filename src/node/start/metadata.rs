@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::listeners::controller_endpoints;
 use super::quorum::member_options;
-use super::{Prepared, backup};
+use super::{Prepared, backup, topic_defaults};
 use crate::error::StartError;
 use crate::lifecycle::Registration;
 
@@ -44,7 +44,9 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
     validated.restore_topic_ids(&directories)?;
     let (node_id, found, is_alone) = (validated.node_id, &validated.found, validated.is_alone);
     let is_adopted = found.is_adopted(node_id);
-    let config = match backup::open(&directories, found.image(), listens, clock.now_ms())? {
+    let backup = backup::open(&directories, found.image(), listens, clock.now_ms())?;
+    let config = topic_defaults::apply(config, &directories, &validated)?;
+    let config = match backup {
         Some(opened) => opened.configure(config, found.image(), listens),
         None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
         None => enforcing(config, found.image().acls().count()),
@@ -117,6 +119,9 @@ pub(super) fn registration(opened: &Opened) -> Registration {
 
 /// The configuration for a directory whose topics were created under a server.properties of Kafka.
 fn adopted(config: BrokerConfig) -> BrokerConfig {
+    if config.is_command() {
+        return config;
+    }
     let (config, kept_in_doubt) = config.with_unknown_file();
     if !kept_in_doubt.is_empty() {
         warn!(

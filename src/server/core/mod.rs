@@ -5,6 +5,7 @@ pub(crate) mod acknowledgement;
 pub(crate) mod error_map;
 mod failures;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -17,7 +18,7 @@ use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError, Partitions, Topic};
 use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
-use klamm_types::{BrokerId, Clock, Uuid};
+use klamm_types::{BrokerId, Clock, Offset, Uuid};
 use tokio::sync::watch;
 use tracing::error;
 
@@ -34,6 +35,8 @@ pub struct Core {
     pub failures: Failures,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
+    /// In the broker of a command, the end offset that each log had at the start, by topic id and partition.
+    pub(crate) command_start: Option<BTreeMap<(Uuid, i32), Offset>>,
     pub(crate) config: ArcSwap<BrokerConfig>,
     pub(crate) stopping: watch::Sender<bool>,
 }

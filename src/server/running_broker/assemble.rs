@@ -7,7 +7,8 @@ use arc_swap::ArcSwap;
 use klamm_metadata::Image;
 use klamm_metadata::authorization::authorizer_of;
 use klamm_replication::{Partitions, SessionCache, Throttle};
-use klamm_types::{BrokerId, TopicPartition, Uuid, random};
+use klamm_storage::Log;
+use klamm_types::{BrokerId, Offset, TopicPartition, Uuid, random};
 use tokio::sync::watch;
 use tracing::error;
 
@@ -54,12 +55,18 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             controller.clone(),
             metadata_dir,
         ),
+        command_start: config.is_command().then(|| end_offsets(&partitions)),
         partitions,
         directories: Arc::clone(directories),
         inter_broker_options: options.calls.brokers.clone(),
         config: ArcSwap::new(config),
         stopping: watch::Sender::new(false),
     }))
+}
+
+fn end_offsets(partitions: &Partitions) -> BTreeMap<(Uuid, i32), Offset> {
+    let all = partitions.all();
+    all.iter().map(|it| ((it.topic_id(), it.id().partition), it.peek_log(Log::log_end_offset))).collect()
 }
 
 /// Logs the directories that hold offline partitions according to the metadata, but that this node was not started

@@ -15,7 +15,8 @@ use tokio::task::spawn_blocking;
 use super::RunningBroker;
 use crate::broker::Broker;
 use crate::core::Core;
-use crate::tasks::{cleaner, housekeeping};
+use crate::tasks::cleaner;
+use crate::tasks::housekeeping::{self, Expiry};
 use crate::transactions::TransactionCoordinator;
 
 /// No further log is compacted after this time.
@@ -38,7 +39,7 @@ impl RunningBroker {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);
             let synced = spawn_blocking(move || {
-                housekeeping::free_space(&core, retention);
+                housekeeping::free_space(&core, retention.then_some(Expiry::OfEarlierRecords));
                 flush_all(&core)
             });
             synced.await.ok()
@@ -47,13 +48,13 @@ impl RunningBroker {
 
     /// Housekeeping for a broker that is about to stop: retention, a bounded amount of compaction, a metadata snapshot
     /// if one is due, and removal of deleted files.
-    pub fn maintain(&mut self) -> Work<()> {
-        self.work(|broker| async move {
+    pub fn maintain(&mut self, expiry: Expiry) -> Work<()> {
+        self.work(move |broker| async move {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);
             core.controller.maintain();
             cleaner::catch_up(Arc::clone(&core), COMPACTION_TIME, COMPACTION_BYTES_MAX).await;
-            spawn_blocking(move || housekeeping::free_space(&core, true)).await.ok()
+            spawn_blocking(move || housekeeping::free_space(&core, Some(expiry))).await.ok()
         })
     }
 

@@ -248,6 +248,10 @@ impl Cleaner {
         self.core.partitions.with_checkpoints(None, |points| {
             self.core.directories.write_checkpoint(Checkpoint::Cleaner, &points);
         });
+        // A command leaves it to the housekeeping, which keeps what the command has written.
+        if self.core.command_start.is_some() {
+            return;
+        }
         let now_ms = self.core.clock.now_ms();
         if let Err(error) = partition.with_log(-1, |log| Ok(log.apply_retention(now_ms)?)) {
             self.core.note_failure(partition, &error);

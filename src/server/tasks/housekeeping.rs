@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_replication::Partition;
 use klamm_storage::backup::holds_records;
 use klamm_storage::{Checkpoint, Log};
-use klamm_types::duration_of_ms;
+use klamm_types::{Offset, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
 
@@ -19,6 +19,36 @@ const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest sleep, so that a clock jump is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
+
+/// Which records retention may delete for their age. A command does not delete what it has just written, although the
+/// timestamps may be old, so that the user can extend the retention first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Expiry {
+    /// All, except that the broker of a command keeps those written since its start until it has run for
+    /// `retention.ms`.
+    Scheduled,
+    /// Those written before the broker of a command started.
+    OfEarlierRecords,
+    /// None.
+    BySizeOnly,
+}
+
+impl Expiry {
+    /// The offset from which no record of the partition is deleted for its age.
+    fn kept_from(self, core: &Core, partition: &Partition) -> Offset {
+        let has_run_longer = |retention_ms| core.clock.elapsed() > duration_of_ms(retention_ms);
+        match (self, &core.command_start) {
+            (Self::BySizeOnly, _) => Offset::ZERO,
+            (_, None) => Offset(i64::MAX),
+            (Self::Scheduled, _) if partition.config().retention_ms.is_some_and(has_run_longer) => {
+                Offset(i64::MAX)
+            }
+            (_, Some(ends)) => {
+                ends.get(&(partition.topic_id(), partition.id().partition)).copied().unwrap_or(Offset::ZERO)
+            }
+        }
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Job {
@@ -130,7 +160,7 @@ fn next_deletion_ms(core: &Core) -> Option<i64> {
 fn work(core: &Core, job: Job) {
     let now_ms = core.clock.now_ms();
     match job {
-        Job::Retention => retain_all(core, now_ms),
+        Job::Retention => retain_all(core, Expiry::Scheduled, now_ms),
         Job::Flush => {
             core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
@@ -152,15 +182,15 @@ fn work(core: &Core, job: Job) {
 
 /// Frees the space of deleted topics and records immediately, without the usual deletion delay. With `retention`, also
 /// applies retention. Blocks.
-pub fn free_space(core: &Core, retention: bool) {
+pub fn free_space(core: &Core, retention: Option<Expiry>) {
     let now_ms = core.clock.now_ms();
-    let retention = retention && !holds_records(&core.directories);
+    let retention = retention.filter(|_| !holds_records(&core.directories));
     let mut trimmed = Vec::new();
     for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
             // The active segment is never deleted, so roll it first.
             if log.log_start_offset() >= log.log_end_offset()
-                || (retention && log.is_active_segment_over_retention())
+                || (retention.is_some() && log.is_active_segment_over_retention())
             {
                 log.roll(now_ms)?;
             }
@@ -173,8 +203,8 @@ pub fn free_space(core: &Core, retention: bool) {
         }
     }
     delete_all_retired(core, &trimmed, now_ms);
-    if retention {
-        retain_all(core, now_ms);
+    if let Some(expiry) = retention {
+        retain_all(core, expiry, now_ms);
     }
     // Readers can still use the files that they have open.
     core.directories.tick(i64::MAX);
@@ -187,15 +217,19 @@ fn has_segment_below_start(log: &Log) -> bool {
 /// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::retire`].
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
-fn retain_all(core: &Core, now_ms: i64) {
+fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
     let (mut due, is_held) = (Vec::new(), holds_records(&core.directories));
     // A backup loses only what DeleteRecords has asked for.
-    let expire = |log: &mut Log| match is_held {
-        true => Ok(has_segment_below_start(log)),
-        false => log.expire_segments(now_ms),
+    let expire = |log: &mut Log, kept_from| {
+        if is_held {
+            Ok(has_segment_below_start(log))
+        } else {
+            log.expire_segments_keeping(kept_from, now_ms)
+        }
     };
     for partition in core.partitions.all() {
-        match partition.with_log(-1, |log| Ok(expire(log)?)) {
+        let kept_from = expiry.kept_from(core, &partition);
+        match partition.with_log(-1, |log| Ok(expire(log, kept_from)?)) {
             Ok(true) => due.push(partition),
             Ok(false) => {}
             Err(error) => core.note_failure(&partition, &error),

@@ -31,7 +31,10 @@ async fn no_partition_is_placed_with_the_metadata_and_the_directory_is_not_descr
     let described: Vec<&str> = described.results.iter().map(|result| &*result.log_dir).collect();
     assert_eq!(described, [disks.shown("a"), disks.shown("b")]);
     node.shutdown().await.unwrap();
-    assert_eq!(disks.names("m", ""), [".lock", "__cluster_metadata-0", "meta.properties"]);
+    assert_eq!(
+        disks.names("m", ""),
+        [".lock", "__cluster_metadata-0", "meta.properties", "topic-defaults.properties"]
+    );
     assert_eq!((disks.names("a", "t-").len(), disks.names("b", "t-").len()), (3, 3));
 }
 
@@ -40,7 +43,10 @@ async fn a_partition_that_lies_with_the_metadata_moves_to_a_log_directory() {
     let (disks, _) = with_misplaced_partition().await;
     for _ in 0..2 {
         assert_eq!(disks.records(&["a"], 2).await, [["0"], ["1"]]);
-        assert_eq!(disks.names("m", ""), [".lock", "__cluster_metadata-0", "meta.properties"]);
+        assert_eq!(
+            disks.names("m", ""),
+            [".lock", "__cluster_metadata-0", "meta.properties", "topic-defaults.properties"]
+        );
     }
 }
 

@@ -1,0 +1,28 @@
+//! The broker configuration of a log directory, for commands that only read it.
+
+use std::path::Path;
+
+use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE};
+use klamm_metadata::Image;
+use klamm_storage::RealDisk;
+use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
+use klamm_storage::disk::read_small;
+
+/// Kafka's defaults, with the topic defaults that `dir` has recorded and the dynamic settings of `broker`, or else of
+/// the directory's node.
+#[must_use]
+pub fn broker_config(dir: &Path, image: &Image, broker: Option<i32>) -> BrokerConfig {
+    // Whoever needs these files to write, or checks them, reports their damage.
+    let read = |name: &str| read_small(&*RealDisk::new(), &dir.join(name)).ok().flatten();
+    let node = read(META_PROPERTIES_FILE).and_then(|bytes| MetaProperties::parse(&bytes).ok()?.node_id);
+    let broker = broker.or(node);
+    // Another program leaves the file as it was, whatever its own settings are.
+    let is_current = broker == node && node.and_then(|node| image.runs_klamm(node)) != Some(false);
+    let recorded =
+        read(TOPIC_DEFAULTS_FILE).filter(|_| is_current).and_then(|it| RecordedDefaults::parse(&it));
+    let config = BrokerConfig::default();
+    match recorded {
+        Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
+        None => image.broker_config(&config, broker),
+    }
+}

@@ -1,0 +1,195 @@
+//! Keeps the topic defaults of a log directory: `serve` records those that its user set, and commands apply them. No
+//! process then deletes records by a rule that another has not applied, unless the user chose it.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE, TopicConfig};
+use klamm_metadata::{BrokerEndpoint, ConfigResource, Image};
+use klamm_storage::disk::{Access, read_small, replace_file};
+use klamm_storage::{Disk, LogDirectories, StorageError};
+use klamm_types::plural;
+use tracing::{info, warn};
+
+use super::directories::Validated;
+use crate::error::StartError;
+
+/// The topic defaults of the directory that holds the metadata log.
+struct Defaults<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    validated: &'a Validated,
+    /// Its topics come from Apache Kafka or a backup, and were created under a `server.properties` that is not here.
+    is_foreign: bool,
+}
+
+/// Returns the configuration to run with. Must precede the node's registration, which hides what ran here last.
+pub(super) fn apply(
+    config: BrokerConfig,
+    directories: &LogDirectories,
+    validated: &Validated,
+) -> Result<BrokerConfig, StartError> {
+    if config.quorum.as_ref().is_some_and(|quorum| !quorum.is_broker) {
+        return Ok(config);
+    }
+    let directory = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
+    let is_backup = directories.all().iter().any(|it| it.is_backup());
+    let is_foreign = is_backup || validated.found.is_adopted(validated.node_id);
+    let defaults =
+        Defaults { disk: &*directory.context().disk, dir: directory.path(), validated, is_foreign };
+    let path = defaults.path();
+    let stored = read_small(defaults.disk, &path).map_err(|source| StorageError::Io {
+        action: "read",
+        path,
+        source,
+    })?;
+    let known = defaults.known(stored.as_deref(), config.is_command());
+    if !config.is_command() {
+        let recorded = defaults.of_serve(&config, &known);
+        defaults.store(&recorded, stored.as_deref())?;
+        return Ok(defaults.configure_serve(config, &known));
+    }
+    let config = config.with_recorded(&known);
+    // Only `klamm backup` adds files to a backup that it may continue.
+    if !is_backup || stored.is_some() {
+        defaults.store(&known, stored.as_deref())?;
+    }
+    if !is_backup && !known.is_complete {
+        defaults.warn_of_unknown(&config);
+    }
+    Ok(config)
+}
+
+impl Defaults<'_> {
+    fn path(&self) -> PathBuf {
+        self.dir.join(TOPIC_DEFAULTS_FILE)
+    }
+
+    fn image(&self) -> &Image {
+        self.validated.found.image()
+    }
+
+    /// What is known before this start. `stored` is the content of the file.
+    fn known(&self, stored: Option<&[u8]>, is_command: bool) -> RecordedDefaults {
+        if self.validated.found.end_offset().0 == 0 && !self.is_foreign {
+            return RecordedDefaults {
+                has_builtin_retention: !is_command,
+                is_complete: true,
+                ..Default::default()
+            };
+        }
+        // Another program leaves the file as it was, whatever its own settings are.
+        let is_current = self.image().runs_klamm(self.validated.node_id) != Some(false);
+        match stored.filter(|_| is_current) {
+            Some(bytes) => RecordedDefaults::parse(bytes).unwrap_or_else(|| {
+                warn!("{} is damaged, so the directory's topic defaults are unknown", self.path().display());
+                RecordedDefaults::default()
+            }),
+            None => RecordedDefaults {
+                has_builtin_retention: !self.is_foreign && !self.may_be_of_commands(),
+                ..Default::default()
+            },
+        }
+    }
+
+    /// Whether the last broker may have been that of a command, which registers the default listener.
+    fn may_be_of_commands(&self) -> bool {
+        let is_default = |it: &BrokerEndpoint| it.host == "127.0.0.1" && it.port == 9092;
+        let registered = self.image().broker(self.validated.node_id);
+        self.validated.is_alone && registered.is_some_and(|broker| broker.endpoints.iter().all(is_default))
+    }
+
+    /// What `serve` records.
+    fn of_serve(&self, config: &BrokerConfig, known: &RecordedDefaults) -> RecordedDefaults {
+        RecordedDefaults {
+            settings: config.settings_to_record(),
+            has_builtin_retention: if self.is_foreign {
+                config.has_file()
+            } else {
+                known.has_builtin_retention
+            },
+            is_complete: !self.is_foreign || config.has_file(),
+        }
+    }
+
+    fn store(&self, recorded: &RecordedDefaults, stored: Option<&[u8]>) -> Result<(), StorageError> {
+        let (path, text) = (self.path(), recorded.render());
+        if stored == Some(text.as_bytes()) {
+            return Ok(());
+        }
+        let outcome = replace_file(self.disk, &path, text.as_bytes()).or_else(|error| {
+            if !matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {
+                return Err(error);
+            }
+            // A node must start on a full disk, but not with outdated defaults. Emptying the file takes no space.
+            warn!("cannot write {}, so the directory's topic defaults are unknown: {error}", path.display());
+            stored.map_or(Ok(()), |_| self.disk.open(&path, Access::Replace)?.sync())
+        });
+        outcome.map_err(|source| StorageError::Io { action: "replace", path, source })
+    }
+
+    /// `config` with the dynamic settings.
+    fn effective(&self, config: &BrokerConfig) -> BrokerConfig {
+        self.image().broker_config(config, self.validated.node_id)
+    }
+
+    fn configure_serve(&self, mut config: BrokerConfig, known: &RecordedDefaults) -> BrokerConfig {
+        // The retention of a foreign directory is disabled together with its other unknown settings.
+        if !self.is_foreign && !known.has_builtin_retention {
+            config = self.without_builtin_retention(config);
+        }
+        let missing = known.missing_from(&self.effective(&config));
+        if !missing.is_empty() {
+            warn!(
+                "{} was last served with {}, which this start does not set: Kafka's defaults apply instead, and may \
+                delete records. To keep them, stop the broker now, and start it with --config or --set",
+                self.dir.display(),
+                missing.join(" and ")
+            );
+        }
+        config
+    }
+
+    fn without_builtin_retention(&self, config: BrokerConfig) -> BrokerConfig {
+        let has_dynamic_retention = self.effective(&config).text("log.retention.ms").is_some();
+        let (config, disabled) = config.without_builtin_retention();
+        let dir = self.dir.display();
+        if disabled.contains(&"log.retention.ms") && !has_dynamic_retention {
+            warn!(
+                "no default retention is set, and Kafka's 7 days do not apply to {dir}, because commands may have \
+                stored older records there: topics without a retention.ms of their own keep their records. Set one with \
+                --set log.retention.hours=168, or log.retention.ms=-1 for none"
+            );
+        }
+        if disabled.contains(&"offsets.retention.minutes") {
+            info!("committed offsets in {dir} do not expire until offsets.retention.minutes is set");
+        }
+        config
+    }
+
+    /// Names the topics whose own retention or compaction a command cannot apply.
+    fn warn_of_unknown(&self, config: &BrokerConfig) {
+        let config = self.effective(config);
+        let (mut topics, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        for topic in self.image().topics().iter().filter(|topic| !topic.name.is_internal()) {
+            let overrides = self.image().configs(&ConfigResource::topic(topic.name.as_str()));
+            for key in TopicConfig::unknown_defaults(&config, &overrides) {
+                topics.insert(topic.name.as_str());
+                keys.insert(key);
+            }
+        }
+        let Some(first) = topics.first() else { return };
+        let others = match topics.len() - 1 {
+            0 => String::new(),
+            count => format!(" and {}", plural(count, "other topic")),
+        };
+        warn!(
+            "commands apply no retention or compaction to {first}{others}, because the default of {} with which {} \
+            is served is unknown. Set it on the topic with 'klamm configs set', or run 'klamm serve' once with the \
+            directory's server.properties",
+            Vec::from_iter(keys).join(" and "),
+            self.dir.display()
+        );
+    }
+}
