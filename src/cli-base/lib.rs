@@ -24,6 +24,7 @@ pub mod queries;
 pub mod quotas;
 pub mod runtime;
 pub mod schemas;
+mod target_flag;
 pub mod text_file;
 pub mod topic_defaults;
 pub mod topics;

@@ -11,6 +11,8 @@ use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_types::print_duration;
 
+use super::retention::retention_ms;
+
 const NOT_KLAMM: &str = "this cluster would deliver the records immediately: only klamm brokers support \
      delayed delivery. Send the records when they are due, without '--delay' and '--at'";
 
@@ -77,10 +79,4 @@ pub(super) async fn prepare_topic(
         }
     }
     Ok(())
-}
-
-/// The topic's retention time, if it deletes records by age.
-fn retention_ms(settings: &ResourceConfigs) -> Option<i64> {
-    let deletes = settings.value("cleanup.policy")?.contains("delete");
-    settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
 }

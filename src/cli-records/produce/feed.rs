@@ -29,6 +29,7 @@ use super::oversize::SizeLimit;
 use super::rate::{Pace, Rate};
 use super::record::Fixed;
 use super::report::Reporter;
+use super::retention::Retentions;
 use super::signatures::Compressed;
 use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
@@ -88,6 +89,7 @@ pub(super) struct Run<'a> {
     /// Whether the current input has been reported as not being lines of text.
     is_no_lines: bool,
     pub(super) has_warned_of_seconds: bool,
+    pub(super) retentions: Retentions,
     /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
     pub(super) blank_lines: Option<(Range<u64>, String)>,
     pub(super) now_ms: i64,
@@ -105,25 +107,21 @@ impl Feed {
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
         let _inside = runtime.enter();
+        // Detect missing files before creating a topic. Opening a named pipe waits, so signals must still end the process.
+        let stdin = [PathBuf::from("-")];
+        let files = if self.files.is_empty() { &stdin[..] } else { &self.files };
+        let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
         let clock = Arc::clone(&cluster.options().clock);
         let limit = SizeLimit::new(self, &options);
         let (mut producer, delivered) = Producer::start(cluster.clone(), options.clone())?;
-        producer.halt_on_fatal_error();
-        producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
-        producer.report_throttling(|broker| {
-            warn_directly(format_args!(
-                "broker {broker} is throttling this client because of a quota; sending more slowly"
-            ));
-        });
-        if limit.follows_topic {
-            producer.send_any_size();
-        }
+        self.configure(&mut producer, &limit);
         let waker = Arc::new(Waker::new()?);
         let (forward, deliveries) = std::sync::mpsc::channel();
         runtime.spawn(forward_deliveries(delivered, forward, Arc::clone(&waker)));
         let mut run = Run {
             feed: self,
             runtime,
+            interrupt: Interrupt::listen(runtime, &waker, &clock, self.commits)?,
             clock,
             linger: options.linger,
             pace: self.rate.map(Pace::new),
@@ -133,7 +131,6 @@ impl Feed {
             deliveries,
             reporter: Reporter::new(self, cluster.options().clone(), tally),
             cluster,
-            interrupt: Interrupt::listen(runtime, &waker, self.commits),
             waker,
             output,
             topic: None,
@@ -143,13 +140,35 @@ impl Feed {
             returns: 0,
             is_no_lines: false,
             has_warned_of_seconds: false,
+            retentions: Retentions::new(),
             blank_lines: None,
             now_ms: 0,
             open: TransactionState::default(),
         };
-        let outcome = run.all_inputs();
+        let outcome = run.all_inputs(sources);
         let outcome = run.conclude(outcome);
         run.finish(outcome)
+    }
+
+    fn configure(&self, producer: &mut Producer, limit: &SizeLimit) {
+        producer.halt_on_fatal_error();
+        producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
+        producer.report_throttling(|broker| {
+            warn_directly(format_args!(
+                "broker {broker} is throttling this client because of a quota; sending more slowly"
+            ));
+        });
+        // A new topic would lack the transaction's earlier records, and would deliver delayed ones immediately.
+        if self.commits.is_none() && self.fixed.due.is_none() {
+            producer.recreate_topics(|topic| {
+                warn_directly(format_args!(
+                    "topic {topic} was deleted with its records and settings; writing to a new topic of that name"
+                ));
+            });
+        }
+        if limit.follows_topic {
+            producer.send_any_size();
+        }
     }
 
     /// Whether keys or values must be JSON, so that a blank line cannot be a record.
@@ -194,11 +213,8 @@ impl Run<'_> {
         })
     }
 
-    fn all_inputs(&mut self) -> anyhow::Result<()> {
-        let stdin = [PathBuf::from("-")];
-        let files = if self.feed.files.is_empty() { &stdin[..] } else { &self.feed.files };
-        // Detect missing and unreadable files before creating a topic or sending anything.
-        let sources = files.iter().map(|path| Source::open(path)).collect::<anyhow::Result<Vec<_>>>()?;
+    fn all_inputs(&mut self, sources: Vec<Source>) -> anyhow::Result<()> {
+        // Detect unreadable files before creating a topic or sending anything.
         sources.iter().try_for_each(|source| self.check_head(source))?;
         self.announce_terminal(&sources[0]);
         // With `--json`, create the topic only once a valid record arrives, so that invalid input creates nothing.
@@ -249,12 +265,21 @@ impl Run<'_> {
         }
     }
 
+    /// Whether to stop reading.
     pub(super) fn is_over(&self) -> bool {
-        let has_failed = self.feed.commits.is_some() && self.reporter.failed > 0;
-        self.interrupt.ends_input()
-            || self.sent >= self.feed.count_max
-            || has_failed
-            || self.reporter.has_halted()
+        self.interrupt.ends_input() || self.cannot_send()
+    }
+
+    fn cannot_send(&self) -> bool {
+        let is_aborting =
+            self.feed.commits.is_some() && (self.reporter.failed > 0 || self.interrupt.is_set());
+        self.sent >= self.feed.count_max || is_aborting || self.reporter.has_halted()
+    }
+
+    /// Whether to leave the rest of the buffer unsent. What has left a pipe cannot be read again, so a signal does not
+    /// stop it, unless it would exceed `--rate`.
+    fn stops_taking(&self, source: &Source) -> bool {
+        if source.size.is_none() && self.pace.is_none() { self.cannot_send() } else { self.is_over() }
     }
 
     /// Sends one input.
@@ -334,10 +359,10 @@ impl Run<'_> {
         let whole_is_empty = is_last && bytes.is_empty() && self.is_empty_file_a_record();
         let plain = self.feed.plain_splitter();
         let skips_blank_lines = self.feed.splitter.reads_text() && self.feed.reads_json_values();
-        while (at < bytes.len() || whole_is_empty) && !self.is_over() {
+        while (at < bytes.len() || whole_is_empty) && !self.stops_taking(source) {
             if let Some(delimited) = plain {
                 at += self.take_plain(delimited, &bytes[at..], counts_returns);
-                if at == bytes.len() || self.is_over() {
+                if at == bytes.len() || self.stops_taking(source) {
                     break;
                 }
             }
@@ -355,7 +380,7 @@ impl Run<'_> {
                 Take::Record(taken, mut record) => {
                     self.keep_pace(taken)?;
                     self.renew_if_idle()?;
-                    if self.is_over() {
+                    if self.stops_taking(source) {
                         break;
                     }
                     self.reject_blank_lines();

@@ -1,5 +1,6 @@
 //! The signals that end the input of `produce`, and its wait for acknowledgements.
 
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -26,30 +27,36 @@ pub(super) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Handles SIGINT. With transactions it also handles SIGTERM and SIGHUP, because a transaction left open would
-    /// block `read_committed` consumers until it times out. With `--commit-every`, a graceful stop commits the last
-    /// part.
+    /// Handles SIGINT, SIGTERM and SIGHUP alike, except that with `--commit-every` the latter two commit the last part.
     pub(super) fn listen(
         runtime: &Runtime,
         waker: &Arc<Waker>,
+        clock: &Arc<dyn Clock>,
         commits: Option<TransactionOptions>,
-    ) -> Arc<Self> {
+    ) -> io::Result<Arc<Self>> {
+        // Installed before anything is read.
+        let mut signals = Signals::all()?;
         let interrupt = Arc::<Self>::default();
-        let (listening, waker) = (Arc::clone(&interrupt), Arc::clone(waker));
+        let (listening, waker, clock) = (Arc::clone(&interrupt), Arc::clone(waker), Arc::clone(clock));
+        let has_parts = commits.is_some_and(|commits| commits.every.is_some());
         runtime.spawn(async move {
-            let signals = if commits.is_some() { Signals::all() } else { Signals::interrupts() };
-            let Ok(mut signals) = signals else { return };
-            let has_parts = commits.is_some_and(|commits| commits.every.is_some());
+            let mut first_at = None;
             loop {
-                let is_graceful = signals.next().await == Exit::Done && has_parts;
-                if !is_graceful || listening.ends_input.swap(true, Ordering::Relaxed) {
+                let is_termination = signals.next().await == Exit::Done;
+                let now = clock.elapsed();
+                if is_termination && first_at.is_some_and(|first_at| now < first_at + SILENT_WAIT) {
+                    // `timeout`, systemd and a closing terminal each send two signals for one request to stop.
+                    continue;
+                }
+                first_at.get_or_insert(now);
+                if !(is_termination && has_parts) || listening.ends_input.swap(true, Ordering::Relaxed) {
                     listening.count.fetch_add(1, Ordering::Relaxed);
                 }
                 listening.notify.notify_one();
                 waker.wake();
             }
         });
-        interrupt
+        Ok(interrupt)
     }
 
     pub(super) fn is_set(&self) -> bool {

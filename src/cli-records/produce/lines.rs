@@ -43,6 +43,9 @@ impl Run<'_> {
             self.returns += u64::from(counts_returns && value.and_then(<[u8]>::last) == Some(&b'\r'));
             (at, count) = (end + 1, count + 1);
         }
+        if count > 0 {
+            self.check_age(topic, timestamp_ms, self.tag + 1);
+        }
         self.tag += count;
         self.sent += count;
         at

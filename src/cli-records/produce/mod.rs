@@ -15,6 +15,7 @@ mod oversize;
 mod rate;
 mod record;
 mod report;
+mod retention;
 mod signatures;
 mod source;
 mod topics;
@@ -375,24 +376,11 @@ fn feed(args: &Args) -> anyhow::Result<Feed> {
         is_json: args.reads_json(),
         is_tee: args.tee,
         is_raw: args.raw,
-        target: target_flag(&args.connection),
+        target: args.connection.target_flag(),
         count_max: args.count.unwrap_or(u64::MAX),
         commits: None,
         encoders: (None, None),
     })
-}
-
-/// The flag that selects the same cluster or directory for another command, with a leading space.
-fn target_flag(connection: &Connection) -> String {
-    let (flag, value) = match (&connection.bootstrap, &connection.dir) {
-        (Some(bootstrap), _) => ("-b", bootstrap.clone()),
-        (None, Some(dir)) => ("-d", dir.display().to_string()),
-        (None, None) => return String::new(),
-    };
-    match value.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
-        true => format!(" {flag} {value}"),
-        false => format!(" {flag} '{}'", value.replace('\'', "'\\''")),
-    }
 }
 
 fn splitter(args: &Args) -> anyhow::Result<Splitter> {

@@ -84,6 +84,7 @@ impl Run<'_> {
         match self.producer.append(topic, new, &headers, self.tag) {
             Ok(()) => {
                 self.sent += 1;
+                self.check_age(topic, new.timestamp_ms, self.tag);
                 self.add_to_transaction()?;
             }
             Err(error) => {

@@ -61,7 +61,7 @@ pub struct Producer {
 }
 
 /// A topic that was opened.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct TopicHandle(usize);
 
 struct Topic {
@@ -162,6 +162,12 @@ impl Producer {
         self.send_event(Event::ReportThrottling(report));
     }
 
+    /// Lets the broker auto-create a topic again that is deleted while records wait for it, if it may create topics at
+    /// all. Calls `report` with the name of each topic that has been replaced, by whomever.
+    pub fn recreate_topics(&mut self, report: fn(&str)) {
+        self.send_event(Event::RecreateTopics(report));
+    }
+
     /// Sends records larger than `max.request.size` in their own requests, leaving the limit to the broker.
     pub fn send_any_size(&mut self) {
         self.record_bytes_max = i32::MAX as usize;
@@ -212,6 +218,11 @@ impl Producer {
         topic.open.resize_with(count, || None);
         self.queues += more;
         self.send_event(Event::PartitionsAdded { topic: handle.0, metadata });
+    }
+
+    #[must_use]
+    pub fn topic_name(&self, topic: TopicHandle) -> &str {
+        &self.topics[topic.0].metadata.name
     }
 
     #[must_use]

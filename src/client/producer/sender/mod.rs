@@ -3,6 +3,7 @@
 //! Slow operations (connecting, metadata, awaiting a response) run in their own tasks and finish with an event. The
 //! loop itself never waits, so requests are sent in the order in which it decides on them.
 
+mod deleted;
 mod halt;
 mod leaderless;
 mod producer_id;
@@ -93,6 +94,7 @@ pub(super) enum Event {
         limit: RequestLimit,
     },
     HaltOnFatalError,
+    RecreateTopics(fn(&str)),
     ReportWaits(fn(&ClientError)),
     ReportThrottling(fn(BrokerId)),
 }
@@ -117,6 +119,8 @@ pub(super) struct Sender {
     halt: Halt,
     /// Called when records have to wait for a leader.
     report_wait: fn(&ClientError),
+    /// Set if deleted topics are created again.
+    report_recreated: Option<fn(&str)>,
     throttling: Throttling,
     flushes: Vec<oneshot::Sender<FlushResult>>,
     /// When the queues were last checked. Anything due before then needs no timer.
@@ -130,6 +134,10 @@ struct Topic {
     queues: Vec<usize>,
     /// Publishes metadata updates to the producer.
     newest: watch::Sender<Arc<TopicMetadata>>,
+    /// Since when the cluster says that the topic does not exist.
+    missing_since: Option<Duration>,
+    /// It is not the topic that was opened, and may have fewer partitions.
+    is_recreated: bool,
     is_refreshing: bool,
     failures: u32,
     /// The earliest time of the next metadata refresh.
@@ -196,6 +204,7 @@ impl Sender {
             transaction: None,
             halt: Halt::Never,
             report_wait: |_| (),
+            report_recreated: None,
             throttling: Throttling::default(),
             flushes: Vec::new(),
             checked_at: Duration::ZERO,
@@ -252,6 +261,7 @@ impl Sender {
             Event::ProducerIdReceived(identity) => self.on_producer_id(identity),
             Event::LimitReceived { broker, limit } => self.brokers.entry(broker).or_default().limit = limit,
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
+            Event::RecreateTopics(report) => self.report_recreated = Some(report),
             Event::ReportWaits(report) => self.report_wait = report,
             Event::ReportThrottling(report) => self.throttling.report = Some(report),
         }
@@ -274,6 +284,8 @@ impl Sender {
             id: metadata.id,
             queues: Vec::new(),
             newest,
+            missing_since: None,
+            is_recreated: false,
             is_refreshing: false,
             failures: 0,
             refresh_at: Duration::ZERO,

@@ -27,9 +27,10 @@ impl Sender {
         }
         state.is_refreshing = true;
         let (cluster, name) = (self.cluster.clone(), Arc::clone(&state.name));
+        let create = self.recreates(topic);
         self.spawn_task(async move {
             cluster.forget_topic(&name);
-            Event::Refreshed { topic, metadata: cluster.topic(&name, false).await }
+            Event::Refreshed { topic, metadata: cluster.topic(&name, create).await }
         });
     }
 
@@ -43,6 +44,10 @@ impl Sender {
     }
 
     pub(super) fn refreshed(&mut self, index: usize, metadata: Result<Arc<TopicMetadata>, ClientError>) {
+        match &metadata {
+            Ok(metadata) => self.check_recreated(index, metadata),
+            Err(error) => self.check_missing(index, error),
+        }
         let now = self.now();
         let topic = &mut self.topics[index];
         topic.is_refreshing = false;
