@@ -28,3 +28,4 @@ mod target_flag;
 pub mod text_file;
 pub mod topic_defaults;
 pub mod topics;
+pub mod transactions;

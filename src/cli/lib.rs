@@ -139,7 +139,18 @@ impl Command {
 /// The whole tree, unbuilt: what the manual pages and completions are made from.
 #[must_use]
 pub fn command() -> clap::Command {
-    NEED_A_CLUSTER.iter().fold(Cli::command(), |command, path| without_dir(command, path))
+    let command = NEED_A_CLUSTER.iter().fold(Cli::command(), |command, path| without_dir(command, path));
+    // Not `mut_subcommand`, which moves the command to the end of the list.
+    command.mut_subcommands(|below| {
+        if below.get_name() == "transactions" { below.mut_subcommands(without_dir_variable) } else { below }
+    })
+}
+
+/// Corrects the help of `-d` for a command that does not read `KLAMM_DIR`.
+fn without_dir_variable(command: clap::Command) -> clap::Command {
+    const HELP: &str =
+        "Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read";
+    command.mut_args(|arg| if arg.get_id() == "dir" { arg.help(HELP) } else { arg })
 }
 
 /// The commands that cannot work on a directory; a name stands for all commands below it.
@@ -153,7 +164,6 @@ const NEED_A_CLUSTER: &[&[&str]] = &[
     &["reassign"],
     &["restore"],
     &["top"],
-    &["transactions"],
 ];
 
 /// Hides `-d` in the help of the commands at and below `path`. If it is given anyway, an error explains why it cannot

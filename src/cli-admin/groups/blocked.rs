@@ -1,36 +1,34 @@
 //! Finds groups that are blocked at the last stable offset by an open transaction.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::queries::{LATEST, offsets_at};
-use klamm_client::Cluster;
-use klamm_types::{TopicName, TopicPartition, print_duration};
+use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration};
 
-use crate::transactions::requests::{
-    ActiveProducer, TransactionDescription, TransactionFilter, describe, list, producers,
-};
+use super::source::Source as Groups;
+use crate::transactions::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
+use crate::transactions::source::Source;
 
-/// Shorter transactions are normal and are not reported.
+/// In a cluster, shorter transactions are normal and are not reported. In a directory, their writer may be gone.
 const MIN_OPEN_MS: i64 = 1_000;
 
 /// Sets the blocking transaction in `progress`, and returns a message for each. Failed lookups, and clusters before
-/// Kafka 3.0, yield nothing.
+/// Kafka 3.0, yield nothing. `target` is the command's `-b` or `-d`.
 pub(super) async fn name_transactions(
-    cluster: &Cluster,
+    groups: &Groups,
+    target: &str,
     progress: &mut [Progress],
     now_ms: i64,
 ) -> Vec<String> {
+    let source = match groups {
+        Groups::Cluster(cluster) => Source::Cluster(cluster.clone()),
+        Groups::Directory(stored) => Source::of_directory(Arc::clone(&stored.directory)),
+    };
     let lagging = progress.iter().filter(|one| one.lag.is_some_and(|lag| lag > 0));
-    let mut lagging: Vec<TopicPartition> = lagging.filter_map(partition_of).collect();
-    lagging.sort();
-    lagging.dedup();
-    let mut stable = BTreeMap::new();
-    for (partition, found) in offsets_at(cluster, &lagging, LATEST, 1).await {
-        if let Some(offset) = found.ok().and_then(|found| found.offset) {
-            stable.insert(partition, offset.0);
-        }
-    }
+    let ends = lagging.filter_map(|one| partition_of(one).zip(one.end)).collect();
+    let stable = last_stable_offsets(&source, ends).await;
     let mut messages = Vec::new();
     for one in progress.iter_mut().filter(|one| one.lag.is_some_and(|lag| lag > 0)) {
         let Some(partition) = partition_of(one) else { continue };
@@ -39,24 +37,24 @@ pub(super) async fn name_transactions(
         if one.end.is_none_or(|end| stable >= end) || from < stable {
             continue;
         }
-        let Some((first, known)) = first_open(cluster, &partition).await else { continue };
+        let Some((first, known)) = first_open(&source, &partition).await else { continue };
         let open_ms = now_ms - known.as_ref().and_then(|known| known.started).unwrap_or(first.last_timestamp);
-        if open_ms < MIN_OPEN_MS {
+        if open_ms < MIN_OPEN_MS && matches!(source, Source::Cluster(_)) {
             continue;
         }
-        let open_for = print_duration(std::time::Duration::from_millis(open_ms.unsigned_abs()));
+        let open_for = print_duration(duration_of_ms(open_ms));
         let at = format!(
             "group {} is blocked at offset {stable} of {partition} by an open transaction",
             one.group
         );
         messages.push(match &known {
             Some(known) => format!(
-                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute' aborts it",
+                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute{target}' aborts it",
                 known.id, known.id
             ),
             None => format!(
                 "{at} of producer {}, idle for {open_for} and unknown to all coordinators; see 'klamm transactions \
-                 find-hanging'",
+                 find-hanging{target}'",
                 first.producer_id
             ),
         });
@@ -69,18 +67,38 @@ fn partition_of(one: &Progress) -> Option<TopicPartition> {
     Some(TopicPartition::new(TopicName::new(&one.topic).ok()?, one.partition))
 }
 
+/// The last stable offsets of the partitions with these end offsets.
+async fn last_stable_offsets(
+    source: &Source,
+    ends: BTreeMap<TopicPartition, i64>,
+) -> BTreeMap<TopicPartition, i64> {
+    match source {
+        Source::Cluster(cluster) => {
+            let found = offsets_at(cluster, &Vec::from_iter(ends.into_keys()), LATEST, 1).await.into_iter();
+            found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
+        }
+        Source::Directory(files) => {
+            let stable = ends.into_iter().filter_map(|(partition, end)| {
+                let stable = files.directory.last_stable_offset(&partition, Offset(end)).ok()?;
+                Some((partition, stable.0))
+            });
+            stable.collect()
+        }
+    }
+}
+
 /// The oldest open transaction in a partition, and its coordinator's description if there is one.
 async fn first_open(
-    cluster: &Cluster,
+    source: &Source,
     partition: &TopicPartition,
 ) -> Option<(ActiveProducer, Option<TransactionDescription>)> {
-    let (active, _) = producers(cluster, std::slice::from_ref(partition), None).await.ok()?;
+    let (active, _) = source.producers(std::slice::from_ref(partition), None).await.ok()?;
     let open = active.into_iter().filter(|one| one.start_offset.is_some());
     let first = open.min_by_key(|one| one.start_offset)?;
     let filter = TransactionFilter { producer_ids: vec![first.producer_id], ..Default::default() };
-    let (listed, _) = list(cluster, &filter).await;
+    let (listed, _) = source.list(&filter).await.ok()?;
     let known = match listed.first() {
-        Some(listed) => describe(cluster, &listed.id).await.ok()?,
+        Some(listed) => source.describe(&listed.id).await.ok()?,
         None => None,
     };
     Some((first, known))

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use anyhow::bail;
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{BrokerError, Cluster, Coordinator};
 use klamm_protocol::ErrorCode;
@@ -16,8 +16,9 @@ use klamm_protocol::messages::write_txn_markers_request::{
 use klamm_types::{TopicName, TopicPartition};
 
 use super::hanging::{is_tracked, known};
-use super::requests::{self, ActiveProducer};
+use super::requests::ActiveProducer;
 use super::show::{active_table, described_table, no_such_id};
+use super::source::{Source, with_source};
 
 /// Abort the open transactions of transactional ids, and fence their producers.
 ///
@@ -46,11 +47,10 @@ pub(super) struct TerminateArgs {
 }
 
 pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+    with_source(&args.connection, args.execute, output, async |source, output| {
         let (mut selected, mut failed) = (Vec::new(), false);
         for id in &args.ids {
-            match requests::describe(&cluster, id).await? {
+            match source.describe(id).await? {
                 Some(one) => selected.push(one),
                 None => {
                     failed = true;
@@ -58,10 +58,10 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
                 }
             }
         }
-        if args.execute {
+        if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for one in &mut selected {
-                fence(&cluster, &one.id, one.timeout_ms).await?;
-                if let Some(now) = requests::describe(&cluster, &one.id).await? {
+                fence(cluster, &one.id, one.timeout_ms).await?;
+                if let Some(now) = source.describe(&one.id).await? {
                     *one = now;
                 }
             }
@@ -146,11 +146,10 @@ impl FromStr for TransactionStart {
 }
 
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+    with_source(&args.connection, args.execute, output, async |source, output| {
         let (mut selected, mut failed) = (Vec::new(), false);
         for start in &args.transactions {
-            match find(args, &cluster, start).await {
+            match find(args, &source, start).await {
                 Ok(active) => selected.push((start, active)),
                 Err(error) => {
                     failed = true;
@@ -158,9 +157,9 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
                 }
             }
         }
-        if args.execute {
+        if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for (start, active) in &selected {
-                write_marker(&cluster, &start.partition, active).await?;
+                write_marker(cluster, &start.partition, active).await?;
             }
         }
         let active: Vec<ActiveProducer> = selected.into_iter().map(|(_, active)| active).collect();
@@ -176,15 +175,11 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
 }
 
 /// The producer whose open transaction starts at the given offset.
-async fn find(
-    args: &AbortArgs,
-    cluster: &Cluster,
-    start: &TransactionStart,
-) -> anyhow::Result<ActiveProducer> {
+async fn find(args: &AbortArgs, source: &Source, start: &TransactionStart) -> anyhow::Result<ActiveProducer> {
     let TransactionStart { partition, start_offset } = start;
-    let (active, errors) = requests::producers(cluster, std::slice::from_ref(partition), None).await?;
+    let (active, errors) = source.producers(std::slice::from_ref(partition), None).await?;
     if let Some(error) = errors.into_iter().next() {
-        return Err(error.into());
+        return Err(error);
     }
     let open: Vec<ActiveProducer> = active.into_iter().filter(|one| one.start_offset.is_some()).collect();
     let Some(found) = open.iter().find(|one| one.start_offset == Some(*start_offset)) else {
@@ -196,15 +191,16 @@ async fn find(
         };
         bail!("{partition}: no open transaction starts at offset {start_offset}; {others}");
     };
-    let (known, _) = known(cluster, std::slice::from_ref(found)).await?;
+    let (known, _) = known(source, std::slice::from_ref(found)).await?;
     if let Some(known) = known.get(&found.producer_id).filter(|known| is_tracked(found, Some(known)))
         && !args.force
     {
         bail!(
             "{partition}: the transaction belongs to {} and is not hanging: its coordinator will complete it; 'klamm \
-             transactions terminate {} --execute' aborts it now, in all partitions",
+             transactions terminate {} --execute{}' aborts it now, in all partitions",
             known.id,
-            known.id
+            known.id,
+            args.connection.target_flag()
         );
     }
     Ok(found.clone())

@@ -7,14 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
-use klamm_client::{ClientError, Cluster, Topics};
+use klamm_client::{Cluster, Topics};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
 
-use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter};
+use super::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
 use super::show::active_table;
+use super::source::{Source, with_source};
 
 /// Find hanging transactions: open transactions that no coordinator will complete.
 ///
@@ -48,18 +49,22 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
-        let (partitions, complete) = selected_partitions(args, &cluster, output).await?;
-        let (mut open, mut errors) =
-            requests::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+    with_source(&args.connection, false, output, async |source, output| {
+        let (partitions, complete) = match &source {
+            Source::Cluster(cluster) => selected_partitions(args, cluster, output).await?,
+            Source::Directory(files) if args.partitions.is_empty() => {
+                (files.directory.own_partitions(|_| true), true)
+            }
+            Source::Directory(_) => source.expand(&args.partitions, output).await?,
+        };
+        let (mut open, mut errors) = source.producers(&partitions, args.broker.map(BrokerId)).await?;
         let oldest =
             SystemClock::new().now_ms() - i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX);
         open.retain(|one| one.start_offset.is_some() && one.last_timestamp < oldest);
-        let (known, more_errors) = known(&cluster, &open).await?;
+        let (known, more_errors) = known(&source, &open).await?;
         errors.extend(more_errors);
         open.retain(|one| !is_tracked(one, known.get(&one.producer_id)));
-        errors.iter().for_each(|error| output.error(error));
+        errors.iter().for_each(|error| output.error(in_one_line(error)));
         match args.json {
             true => open.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&open))?,
@@ -70,7 +75,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         if let Some(ActiveProducer { topic, partition, start_offset: Some(offset), .. }) = open.first() {
             output.info(format_args!(
-                "'klamm transactions abort {topic}:{partition}={offset} --execute' aborts the first of them"
+                "'klamm transactions abort {topic}:{partition}={offset} --execute{}' aborts the first of them",
+                args.connection.target_flag()
             ));
             return Ok(Exit::Damage);
         }
@@ -107,18 +113,18 @@ async fn selected_partitions(
 
 /// The coordinators' descriptions of these producers' transactions, by producer id, and the errors of failed brokers.
 pub(super) async fn known(
-    cluster: &Cluster,
+    source: &Source,
     open: &[ActiveProducer],
-) -> Result<(BTreeMap<i64, TransactionDescription>, Vec<ClientError>), ClientError> {
+) -> anyhow::Result<(BTreeMap<i64, TransactionDescription>, Vec<anyhow::Error>)> {
     let producers: BTreeSet<i64> = open.iter().map(|one| one.producer_id).collect();
     let mut known = BTreeMap::new();
     if producers.is_empty() {
         return Ok((known, Vec::new()));
     }
     let filter = TransactionFilter { producer_ids: producers.into_iter().collect(), ..Default::default() };
-    let (listed, errors) = requests::list(cluster, &filter).await;
+    let (listed, errors) = source.list(&filter).await?;
     for one in listed {
-        if let Some(described) = requests::describe(cluster, &one.id).await? {
+        if let Some(described) = source.describe(&one.id).await? {
             known.insert(one.producer_id, described);
         }
     }

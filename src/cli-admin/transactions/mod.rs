@@ -4,6 +4,7 @@ mod abort;
 mod hanging;
 pub mod requests;
 mod show;
+pub(crate) mod source;
 
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
@@ -20,6 +21,7 @@ Examples:
   klamm transactions list --state ongoing
   klamm transactions describe import
   klamm transactions terminate import --execute
+  klamm transactions list -d /var/lib/klamm
   klamm transactions find-hanging || alert
   klamm transactions abort orders:0=1200 --execute")]
 pub struct Args {

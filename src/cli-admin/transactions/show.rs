@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on};
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::{Partitions, expand_in_cluster, format_partitions};
+use klamm_cli_base::partitions::{Partitions, format_partitions};
 use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
 use regex::Regex;
 
-use super::requests::{self, ActiveProducer, TransactionDescription, TransactionFilter};
+use super::requests::{ActiveProducer, TransactionDescription, TransactionFilter};
+use super::source::with_source;
 
 /// Kafka's transaction states.
 const STATES: [&str; 8] = [
@@ -64,17 +65,16 @@ fn parse_pattern(text: &str) -> Result<Regex, String> {
 }
 
 pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+    with_source(&args.connection, false, output, async |source, output| {
         let millis = |time: Duration| i64::try_from(time.as_millis()).unwrap_or(i64::MAX);
         let filter = TransactionFilter {
             states: args.state.iter().map(|&state| state.to_owned()).collect(),
             longer_than_ms: args.longer_than.map(millis),
             ..Default::default()
         };
-        let (mut listed, errors) = requests::list(&cluster, &filter).await;
+        let (mut listed, errors) = source.list(&filter).await?;
         listed.retain(|one| args.pattern.as_ref().is_none_or(|pattern| pattern.is_match(&one.id)));
-        errors.iter().for_each(|error| output.error(error));
+        errors.iter().for_each(|error| output.error(in_one_line(error)));
         if args.json {
             listed.iter().try_for_each(|one| output.json(one))?;
         } else {
@@ -109,11 +109,10 @@ pub(super) struct DescribeArgs {
 }
 
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
+    with_source(&args.connection, false, output, async |source, output| {
         let (mut described, mut failed) = (Vec::new(), false);
         for id in &args.ids {
-            match requests::describe(&cluster, id).await? {
+            match source.describe(id).await? {
                 Some(one) => described.push(one),
                 None => {
                     failed = true;
@@ -188,13 +187,11 @@ pub(super) struct ProducersArgs {
 }
 
 pub(super) fn producers(args: &ProducersArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    block_on(0, async {
-        let cluster = args.connection.cluster(output).await?;
-        let (partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
-        let (mut active, errors) =
-            requests::producers(&cluster, &partitions, args.broker.map(BrokerId)).await?;
+    with_source(&args.connection, false, output, async |source, output| {
+        let (partitions, complete) = source.expand(&args.partitions, output).await?;
+        let (mut active, errors) = source.producers(&partitions, args.broker.map(BrokerId)).await?;
         active.retain(|one| !args.open || one.start_offset.is_some());
-        errors.iter().for_each(|error| output.error(error));
+        errors.iter().for_each(|error| output.error(in_one_line(error)));
         match args.json {
             true => active.iter().try_for_each(|one| output.json(one))?,
             false => output.table(&active_table(&active))?,

@@ -89,6 +89,10 @@ impl Positions {
         self.of.is_empty()
     }
 
+    pub(super) fn partitions(&self) -> Vec<TopicPartition> {
+        self.of.keys().cloned().collect()
+    }
+
     pub(super) fn has(&self, partition: &TopicPartition) -> bool {
         self.of.contains_key(partition)
     }

@@ -259,6 +259,7 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,
         ends: args.exit,
+        target: args.connection.target_flag(),
     })
 }
 

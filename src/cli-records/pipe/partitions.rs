@@ -37,6 +37,8 @@ pub(super) struct Start {
     pub(super) committed: Option<i64>,
     /// The end offset for `-e`.
     pub(super) end: Option<i64>,
+    /// The end offset, if an open transaction hides the records from there on.
+    pub(super) hidden_from: Option<i64>,
 }
 
 /// The input of one run of the command.
@@ -161,7 +163,14 @@ impl Partitions {
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
         if let Some(end) = self.of.get(partition).map(|state| state.end) {
             let partition = partition.clone();
-            self.add(Start { partition, topic_id, position: (0, -1), committed: None, end });
+            self.add(Start {
+                partition,
+                topic_id,
+                position: (0, -1),
+                committed: None,
+                end,
+                hidden_from: None,
+            });
         }
     }
 

@@ -14,6 +14,7 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::input::{Splitter, Take};
 use klamm_cli_base::format::seconds_warning;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::transactions::hidden;
 use klamm_client::{
     Backoff, ClientConfig, ClientError, Cluster, Committed, Consumer, ConsumerEvent, Group, Membership,
     MembershipEvent, NewRecord, Producer, Subscription, TopicHandle, TransactionError,
@@ -53,6 +54,8 @@ pub(super) struct Plan {
     pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
+    /// The `-b` or `-d` flag, for the commands that messages suggest.
+    pub(super) target: String,
 }
 
 /// Why a batch was aborted.
@@ -268,7 +271,12 @@ impl Processor<'_> {
             Ok(starts) => {
                 (self.state.pending_starts, self.state.initializing) = (None, BTreeSet::new());
                 self.state.has_warned = false;
-                starts.into_iter().for_each(|start| self.state.assigned.add(start));
+                for start in starts {
+                    if let Some(offset) = start.hidden_from {
+                        self.output.warn(hidden::warning(&start.partition, offset, &self.plan.target));
+                    }
+                    self.state.assigned.add(start);
+                }
                 self.restart();
             }
             // The lookup has already backed off, so retry immediately.

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, bail};
 use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at};
+use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::{Cluster, ConsumerOptions, Group, IsolationLevel, OffsetReset, Subscription, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
@@ -47,7 +48,10 @@ pub(super) async fn find(
         _ => EARLIEST,
     };
     let first = offsets(cluster, &fresh, point, options).await?;
-    let ends = if ends { offsets(cluster, partitions, LATEST, options).await? } else { BTreeMap::new() };
+    let ending = if ends { partitions } else { &[] };
+    let written = HighWatermarks::of(cluster, ending, options.isolation).await;
+    let ends = offsets(cluster, ending, LATEST, options).await?;
+    let hidden = BTreeMap::from_iter(written.hidden(&ends));
     let start = |partition: &TopicPartition| {
         let committed = committed.get(partition).and_then(|found| found.as_ref().ok());
         let position = match committed {
@@ -60,6 +64,7 @@ pub(super) async fn find(
             position,
             committed: committed.map(|found| found.offset),
             end: ends.get(partition).copied(),
+            hidden_from: hidden.get(partition).copied(),
         }
     };
     Ok(partitions.iter().map(start).collect())

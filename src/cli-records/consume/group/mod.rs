@@ -5,6 +5,8 @@
 //! before` commits an offset before its record is written, which gives at-most-once instead of at-least-once delivery.
 //! On SIGINT, SIGTERM and SIGHUP the member leaves the group, so that the others take over immediately.
 
+mod ends;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +25,7 @@ use klamm_types::{Clock, TopicName, TopicPartition, random};
 
 use super::positions::Positions;
 use super::print::{Pause, PrintError, Printer};
-use super::subscription::{partitions_of, subscription};
+use super::subscription::subscription;
 use super::{Args, CommitWhen, GroupSession, Interrupt, Notices, membership_failure, next_event};
 
 /// The minimum timeout of the final commit.
@@ -99,6 +101,7 @@ fn run_member(
         config,
         commit,
         ends: args.exit,
+        target: args.connection.target_flag(),
         idle: args.idle,
         idle_since: clock.elapsed(),
         positions: Positions::default(),
@@ -128,6 +131,8 @@ enum Next {
     ConsumerEvent(ConsumerEvent),
     /// A commit is due, or a check of the other members or of stdout.
     Time,
+    /// `--idle` has passed.
+    Idle,
     Stop,
 }
 
@@ -140,6 +145,8 @@ struct Member<'a> {
     config: ClientConfig,
     commit: CommitWhen,
     ends: bool,
+    /// The `-b` or `-d` flag, for the commands that messages suggest.
+    target: String,
     idle: Option<Duration>,
     /// When the last event arrived.
     idle_since: Duration,
@@ -178,7 +185,11 @@ impl Member<'_> {
                     self.take(pulled, printer)?;
                 }
                 Next::Time => self.check_reader()?,
-                Next::Stop => return Ok(()),
+                Next::Idle if !self.ends => {
+                    self.warn_of_hidden_at_idle();
+                    return Ok(());
+                }
+                Next::Idle | Next::Stop => return Ok(()),
             }
             if self.initialize_at.is_some_and(|at| self.clock.elapsed() >= at) {
                 self.initialize_positions()?;
@@ -231,7 +242,7 @@ impl Member<'_> {
                 pulled = next_event(consumer) => Next::ConsumerEvent(pulled),
                 () = interrupt.wait() => Next::Stop,
                 _ = output.closed() => Next::Time,
-                () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Stop,
+                () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
             }
         }))
@@ -380,7 +391,7 @@ impl Member<'_> {
                 starts.insert(partition, ((offset, -1), None));
             }
         }
-        let ends = if self.ends { self.offsets(partitions, LATEST)? } else { BTreeMap::new() };
+        let ends = if self.ends { self.ends_of(partitions)? } else { BTreeMap::new() };
         for (partition, (start, committed)) in starts {
             let (topic_id, end) = (topic_of(&partition).unwrap_or_default(), ends.get(&partition).copied());
             self.notices.found(&partition.topic);
@@ -583,46 +594,6 @@ impl Member<'_> {
             }
             self.wait_for_rebalance();
         }
-    }
-
-    /// With `-e`, whether all assigned partitions are read to their ends or, if there are none, whether the other
-    /// members have finished. Without `-e`, whether all assigned partitions have failed.
-    fn is_at_end(&mut self) -> anyhow::Result<bool> {
-        if !self.ends {
-            return Ok(self.initializing.is_empty()
-                && !self.positions.is_empty()
-                && self.positions.have_ended());
-        }
-        if !self.has_assignment {
-            return Ok(false);
-        }
-        if !self.positions.is_empty() {
-            return Ok(self.positions.have_ended());
-        }
-        if self.commit == CommitWhen::Never {
-            return Ok(true);
-        }
-        let ends = match self.others_end.take() {
-            Some(ends) => ends,
-            None => self.ends_of_all()?,
-        };
-        let partitions: Vec<TopicPartition> = ends.keys().cloned().collect();
-        let committed = self.runtime.block_on(self.group.committed(Some(&partitions), false))?;
-        let starts = self.offsets(&partitions, EARLIEST)?;
-        let is_done = ends.iter().all(|(partition, end)| {
-            let start = starts.get(partition).copied().unwrap_or(0);
-            let done =
-                committed.get(partition).and_then(|found| found.as_ref().ok()).map(|found| found.offset);
-            done.unwrap_or(start).max(start) >= *end
-        });
-        self.others_end = Some(ends);
-        Ok(is_done)
-    }
-
-    /// The current end offsets of all subscribed partitions.
-    fn ends_of_all(&self) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-        let partitions = self.runtime.block_on(partitions_of(&self.cluster, &self.subscription))?;
-        self.offsets(&partitions, LATEST)
     }
 
     fn last_commit_timeout(&self) -> Duration {

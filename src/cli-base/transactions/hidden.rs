@@ -1,0 +1,69 @@
+//! Warns when a `read_committed` read through a broker ends at an open transaction, before the end of the log.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use klamm_client::{Cluster, IsolationLevel};
+use klamm_types::TopicPartition;
+
+use crate::queries::{LATEST, offsets_within};
+
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The end offsets that include the records of open transactions.
+#[derive(Debug, Default)]
+pub struct HighWatermarks(BTreeMap<TopicPartition, i64>);
+
+impl HighWatermarks {
+    /// Call it before the lookup of the offsets at which the read ends, so that records written in between do not
+    /// appear to be hidden. That lookup reports the partitions that fail.
+    pub async fn of(cluster: &Cluster, partitions: &[TopicPartition], isolation: IsolationLevel) -> Self {
+        if isolation != IsolationLevel::ReadCommitted {
+            return Self::default();
+        }
+        Self(end_offsets(cluster, partitions, 0).await)
+    }
+
+    /// The partitions that have records at or after their entry of `ends`, each with that offset.
+    #[must_use]
+    pub fn hidden(&self, ends: &BTreeMap<TopicPartition, i64>) -> Vec<(TopicPartition, i64)> {
+        let hidden =
+            ends.iter().filter(|(partition, end)| self.0.get(*partition).is_some_and(|it| it > *end));
+        hidden.map(|(partition, end)| (partition.clone(), *end)).collect()
+    }
+}
+
+/// The partitions in which a transaction hides records at this moment, each with the first hidden offset. Gives up
+/// soon, because a reader may have ended for want of a broker.
+pub async fn now(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    isolation: IsolationLevel,
+) -> Vec<(TopicPartition, i64)> {
+    let look_up = async {
+        let written = HighWatermarks::of(cluster, partitions, isolation).await;
+        written.hidden(&end_offsets(cluster, partitions, 1).await)
+    };
+    tokio::select! {
+        hidden = look_up => hidden,
+        () = cluster.clock().wait(LOOKUP_TIMEOUT) => Vec::new(),
+    }
+}
+
+async fn end_offsets(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+    isolation: i8,
+) -> BTreeMap<TopicPartition, i64> {
+    let found = offsets_within(cluster, partitions, (LATEST, isolation), LOOKUP_TIMEOUT).await.into_iter();
+    found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
+}
+
+/// `target` is the command's [`crate::args::Connection::target_flag`].
+#[must_use]
+pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String {
+    format!(
+        "{partition}: an open transaction hides the records from offset {offset} on; 'klamm transactions list{target}' \
+         shows its id, and 'klamm transactions terminate ID --execute{target}' aborts it"
+    )
+}

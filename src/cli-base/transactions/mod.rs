@@ -1,0 +1,4 @@
+//! Transactions as commands see them: in the files of a log directory, and where one hides records from a reader.
+
+pub mod hidden;
+pub mod stored;
