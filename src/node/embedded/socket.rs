@@ -161,7 +161,8 @@ impl SocketDirectory {
     /// Whether a process of `uid` that listens on the socket may write the directory's files, and so be sent `lock`.
     pub(super) fn trusts(&self, uid: u32, lock: &LockFile) -> bool {
         const WRITABLE_BY_OTHERS: u32 = 0o022;
-        let (Ok(directory), Ok(lock)) = (self.directory.metadata("."), fstat(lock)) else { return false };
+        let Ok(directory) = self.directory.metadata(".") else { return false };
+        let Ok(lock) = fstat(lock) else { return false };
         if [0, geteuid().as_raw(), lock.st_uid].contains(&uid) {
             return true;
         }

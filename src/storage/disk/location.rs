@@ -100,9 +100,10 @@ impl<'a> Location<'a> {
     /// Outside the kept directories, the parent of `path` stands in for one.
     pub(super) fn to_write(path: &'a Path) -> io::Result<Self> {
         let location = Self::to_create(path);
-        let (None, Some(parent), Some(name)) = (&location.directory, path.parent(), path.file_name()) else {
+        if location.directory.is_some() {
             return Ok(location);
-        };
+        }
+        let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(location) };
         Ok(Self {
             directory: Some(Arc::new(OpenDirectory::open(parent)?)),
             path: Path::new(name),

@@ -62,7 +62,8 @@ fn a_failed_sync_of_serve_is_final_too() {
     let dir = Dir::new();
     let mut server = Running::start(&mut with_failing_sync(&dir, "serve --listen 127.0.0.1:0"));
     server.line();
-    let [mut first, mut second] = [dir.writer("produce b"), dir.writer("produce b")];
+    let mut first = dir.writer("produce b");
+    let mut second = dir.writer("produce b");
     assert_names_the_sync(&first.end());
     server.end_by(Signal::SIGKILL);
     assert_names_the_sync(&second.end());
@@ -71,7 +72,8 @@ fn a_failed_sync_of_serve_is_final_too() {
 #[test]
 fn a_failure_reaches_a_command_that_only_knew_an_earlier_holder() {
     let dir = Dir::new();
-    let [mut holder, mut idle] = [dir.writer("produce a"), dir.writer("produce b")];
+    let mut holder = dir.writer("produce a");
+    let mut idle = dir.writer("produce b");
     holder.end_by(Signal::SIGKILL);
     failed(&run(&mut with_failing_sync(&dir, "produce a"), "x\n"));
     assert_names_the_sync(&idle.end());

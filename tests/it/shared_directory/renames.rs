@@ -31,7 +31,8 @@ fn assert_both_are_whole(renamed: &Dir, records: &str, successor: &Dir) {
 fn a_holder_and_an_attached_command_keep_to_their_directory() {
     let dir = Dir::new();
     dir.well(SMALL_SEGMENTS, "");
-    let [mut holder, mut attached] = [dir.writer("produce t"), dir.writer("produce t")];
+    let mut holder = dir.writer("produce t");
+    let mut attached = dir.writer("produce t");
     let renamed = rotate(&dir);
     many().lines().for_each(|line| assert!(attached.write(&format!("{line}\n"))));
     succeeded(&attached.end());
@@ -45,7 +46,8 @@ fn a_holder_and_an_attached_command_keep_to_their_directory() {
 fn a_command_takes_over_the_renamed_directory_while_another_holds_its_name() {
     for signal in [Signal::SIGINT, Signal::SIGKILL] {
         let dir = Dir::new();
-        let [mut holder, mut attached] = [dir.writer("produce a"), dir.writer("produce t")];
+        let mut holder = dir.writer("produce a");
+        let mut attached = dir.writer("produce t");
         let renamed = rotate(&dir);
         let mut of_successor = dir.writer("produce a");
         holder.end_by(signal);
@@ -60,7 +62,8 @@ fn a_command_takes_over_the_renamed_directory_while_another_holds_its_name() {
 #[test]
 fn a_removed_directory_is_not_confused_with_a_new_one() {
     let dir = Dir::new();
-    let [mut holder, mut attached] = [dir.writer("produce a"), dir.writer("produce t")];
+    let mut holder = dir.writer("produce a");
+    let mut attached = dir.writer("produce t");
     holder.end_by(Signal::SIGKILL);
     fs::remove_dir_all(&dir.path).unwrap();
     dir.well("produce t", "successor\n");
@@ -82,7 +85,8 @@ fn serve_keeps_to_its_directory() {
 
 #[test]
 fn a_backup_keeps_to_its_directory() {
-    let (source, dir) = (Dir::new(), Dir::new());
+    let source = Dir::new();
+    let dir = Dir::new();
     let (_server, address) = source.listening();
     source.well("produce a", "x\n");
     let mut backup =

@@ -66,7 +66,8 @@ fn warning_of(command: &mut Running) -> String {
 fn a_running_writer_waits_for_a_stopped_holder_until_it_is_told_to_end() {
     let dir = Dir::new();
     let mut holder = dir.writer("produce a");
-    let [mut patient, mut interrupted] = [dir.writer("produce b"), dir.writer("produce c")];
+    let mut patient = dir.writer("produce b");
+    let mut interrupted = dir.writer("produce c");
     holder.suspend();
     for writer in [&mut patient, &mut interrupted] {
         writer.write("second\n");
