@@ -103,7 +103,9 @@ impl MetadataDir<'_> {
             log_start_offset: snapshot_end.filter(|_| replayed.segments.is_empty()),
             ..OpenHints::default()
         };
-        let (mut log, recovered) = Log::open(home, folder, partition, options, hints, now_ms)?;
+        let unsynced_from = if self.is_clean { replayed.end_offset } else { hints.recovery_point };
+        let (mut log, recovered) =
+            Log::open_unsynced_from(home, folder, partition, options, hints, unsynced_from, now_ms)?;
         if let Some(fault) = recovered.fault {
             tracing::warn!(
                 bytes_truncated = recovered.bytes_truncated,

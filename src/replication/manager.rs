@@ -13,6 +13,7 @@ use std::thread;
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
 use klamm_protocol::Str;
+use klamm_protocol::mirror::MirrorState;
 use klamm_storage::{
     Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog, Recovered, StorageError,
 };
@@ -454,7 +455,10 @@ impl Partitions {
         };
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
         let options = LogOptions::new(&settings, config.producer_id_expiration_ms);
-        let options = LogOptions { is_replicated: registration.replicas.len() > 1, ..options };
+        let owns_transactions =
+            matches!(registration.mirror_state(), MirrorState::Ordinary | MirrorState::Promoted);
+        let options =
+            LogOptions { is_replicated: registration.replicas.len() > 1, owns_transactions, ..options };
         let opened = planned.open(options, self.clock.now_ms()).and_then(|(mut log, recovered)| {
             note(&recovered);
             log_recovery(&id, &recovered);

@@ -1,7 +1,48 @@
-//! Empty batches that cover the offsets of lost records.
+//! The batches that cover the offsets of lost records: empty ones, and markers for the transactions that lost theirs.
+//! Neither has a timestamp, which tells them from the batches of a producer or the cleaner.
 
-use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, empty_batch};
+use std::collections::BTreeMap;
+use std::io;
+use std::ops::Range;
+
+use klamm_record::{
+    BATCH_HEADER_SIZE, BatchBuilder, BatchHeader, LOG_OVERHEAD, NO_SEQUENCE, NO_TIMESTAMP, assign_offsets,
+    empty_batch,
+};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
+
+/// The size of a marker batch: the header, and one record with a 4-byte key and a 6-byte value.
+pub const MARKER_BYTES: usize = 78;
+
+pub type MarkerBatch = [u8; MARKER_BYTES];
+
+/// A marker in place of a lost one. With the epoch of the transaction's records and the lowest coordinator epoch, it
+/// fences neither the producer nor a coordinator.
+pub fn new_marker(producer_id: ProducerId, epoch: ProducerEpoch, commits: bool) -> io::Result<MarkerBatch> {
+    let bytes =
+        BatchBuilder::end_marker(producer_id, epoch, NO_TIMESTAMP, commits, 0).map_err(io::Error::other)?;
+    MarkerBatch::try_from(&bytes[..]).map_err(io::Error::other)
+}
+
+/// The batches for lost offsets: those of `markers` that are among them, and empty batches for the rest.
+#[must_use]
+pub fn fill_offsets(
+    offsets: Range<Offset>,
+    epochs: &[(LeaderEpoch, Offset)],
+    markers: &BTreeMap<Offset, MarkerBatch>,
+) -> Vec<u8> {
+    let (mut bytes, mut next) = (Vec::new(), offsets.start);
+    for (&offset, marker) in markers.range(offsets.start..offsets.end.max(offsets.start)) {
+        bytes.extend(fillers(next, offset + -1, epochs).concat());
+        let mut marker = *marker;
+        let epoch = epochs.iter().rfind(|(_, start)| *start <= offset);
+        assign_offsets(&mut marker, offset, epoch.map_or(LeaderEpoch::UNKNOWN, |(epoch, _)| *epoch));
+        bytes.extend(marker);
+        next = offset.next();
+    }
+    bytes.extend(fillers(next, offsets.end + -1, epochs).concat());
+    bytes
+}
 
 /// Empty batches for `first` to `last`, one per leader epoch, in the form that the cleaner leaves.
 pub fn fillers(

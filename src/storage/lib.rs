@@ -29,6 +29,7 @@ pub mod log_files;
 mod offset_checkpoints;
 mod offset_index;
 mod options;
+pub mod outcomes;
 mod partition_dir;
 pub mod producer_snapshot;
 mod producer_state;

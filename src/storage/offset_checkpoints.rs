@@ -60,8 +60,8 @@ pub struct LogCheckpoint {
     pub directory: Arc<PathBuf>,
     pub recovery_point: Offset,
     pub high_watermark: Offset,
-    /// Set if the log starts after its first segment's base offset, or if a power failure could restore earlier
-    /// segments.
+    /// Set if the log starts after its first segment's base offset, or if a crash could leave earlier segments or
+    /// leader epochs.
     pub log_start_offset: Option<Offset>,
     /// Set if the log was ever cleaned.
     pub cleaner_point: Option<Offset>,
@@ -71,15 +71,12 @@ pub struct LogCheckpoint {
 impl Log {
     #[must_use]
     pub fn checkpoint(&self) -> LogCheckpoint {
-        let start = self.log_start_offset();
         LogCheckpoint {
             partition: self.partition().clone(),
             directory: self.directory(),
             recovery_point: self.recovery_point(),
             high_watermark: self.high_watermark(),
-            log_start_offset: (start > self.first_segment_base_offset() || self.has_unsynced_dir_changes())
-                .then_some(start)
-                .filter(|start| *start > Offset::ZERO),
+            log_start_offset: self.start_to_checkpoint(),
             cleaner_point: self.cleaner_point(),
             generation: self.generation().clone(),
         }

@@ -36,6 +36,9 @@ pub struct LogOptions {
     /// Whether other brokers have replicas. If so, recovery truncates at any damage, because the leader has the rest.
     /// An unreplicated log retains every intact batch.
     pub is_replicated: bool,
+    /// Whether the log's transactions are this cluster's. Recovery may then append a marker that it finds lost. A copy
+    /// gets that marker from its source instead.
+    pub owns_transactions: bool,
     /// `file.delete.delay.ms`: how long files stay under their `.deleted` name.
     pub file_delete_delay_ms: i64,
     /// `producer.id.expiration.ms`: how long an idle producer's sequence is remembered.
@@ -59,6 +62,7 @@ impl LogOptions {
             delete_old_segments: topic.cleanup_policy.delete,
             compact: topic.cleanup_policy.compact,
             is_replicated: false,
+            owns_transactions: false,
             file_delete_delay_ms: topic.file_delete_delay_ms,
             producer_id_expiration_ms,
         }
@@ -97,6 +101,7 @@ impl Default for LogOptions {
             delete_old_segments: true,
             compact: false,
             is_replicated: false,
+            owns_transactions: false,
             file_delete_delay_ms: 60_000,
             producer_id_expiration_ms: 86_400_000,
         }

@@ -66,6 +66,10 @@ impl Marker {
         let EndMarker { coordinator_epoch } = EndMarker::parse(record.value?)?;
         Some(Self { is_abort, coordinator_epoch, timestamp_ms: record.timestamp_ms })
     }
+
+    pub(super) fn is_abort(&self) -> bool {
+        self.is_abort
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -397,8 +401,39 @@ impl ProducerStateManager {
         for producer_id in producer_ids {
             if let Some(producer) = self.producers.get_mut(producer_id) {
                 producer.transaction_first_offset = None;
+                // As after a marker: a fetch checks for aborts only if some producer has a coordinator epoch.
+                producer.coordinator_epoch = producer.coordinator_epoch.max(0);
             }
         }
+    }
+
+    /// Each open transaction is its producer's current one, and began before the end.
+    #[track_caller]
+    pub(super) fn debug_assert_transactions(&self) {
+        let is_current = |(first, id): (&Offset, &ProducerId)| {
+            let known = self.producers.get(id).and_then(|producer| producer.transaction_first_offset);
+            known == Some(*first) && *first < self.end_offset
+        };
+        debug_assert!(self.ongoing.iter().all(is_current), "stale open transactions: {:?}", self.ongoing);
+    }
+
+    /// Also visits every producer.
+    #[track_caller]
+    pub(super) fn debug_assert_invariants(&self) {
+        self.debug_assert_transactions();
+        let is_listed = |(id, producer): (&ProducerId, &Box<Producer>)| {
+            producer.transaction_first_offset.is_none_or(|first| self.ongoing.get(&first) == Some(id))
+        };
+        debug_assert!(
+            self.producers.iter().all(is_listed),
+            "an open transaction is not in {:?}",
+            self.ongoing
+        );
+        debug_assert!(
+            self.unreplicated.iter().all(|(first, marker)| first < marker),
+            "{:?}",
+            self.unreplicated
+        );
     }
 
     /// The first offset of a transaction that is open, or whose marker is above the high watermark.

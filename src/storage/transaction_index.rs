@@ -98,6 +98,22 @@ impl TransactionIndex {
         Ok(parse(&bytes, base).map(|entries| Self { entries }))
     }
 
+    /// Replaces the file, or removes it if there are no entries.
+    pub(super) fn replace(
+        location: &LogLocation,
+        base: Offset,
+        entries: Vec<AbortedTransaction>,
+    ) -> io::Result<Self> {
+        debug_assert!(entries.is_sorted_by(|a, b| a.last_offset < b.last_offset), "unordered: {entries:?}");
+        let path = location.file(base, Suffix::TransactionIndex);
+        location.disk.remove_file(&path)?;
+        if !entries.is_empty() {
+            let bytes: Vec<u8> = entries.iter().flat_map(AbortedTransaction::to_bytes).collect();
+            location.disk.open(&path, Access::Create)?.write_at(&mut [IoSlice::new(&bytes)], 0)?;
+        }
+        Ok(Self { entries })
+    }
+
     pub(super) fn entries(&self) -> &[AbortedTransaction] {
         &self.entries
     }

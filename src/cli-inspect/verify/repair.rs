@@ -49,6 +49,7 @@ pub(super) fn run(
         pass.add(path);
     }
     let mut found = pass.run(output);
+    let mut undecided: Vec<(PathBuf, Finding)> = Vec::new();
     for _ in 0..ROUNDS_MAX {
         let is_repairable = |finding: &Finding| finding.remedy.is_repairable();
         if !found.iter().any(|one| one.findings.iter().any(is_repairable)) {
@@ -58,11 +59,27 @@ pub(super) fn run(
             let Some(one) = found.iter().find(|one| one.target == place.target) else { continue };
             let (disk, directory) = (Arc::clone(disk), place.directory.clone());
             let state = place.state;
-            let mut repair = Repair { disk, directory, state, done: Vec::new(), mended: BTreeSet::new() };
+            let mut repair = Repair {
+                disk,
+                directory,
+                state,
+                done: Vec::new(),
+                undecided: Vec::new(),
+                mended: BTreeSet::new(),
+            };
             repair.run(&mut pass, one, output)?;
             report::done(&repair.done, shown, output)?;
+            undecided.extend(repair.undecided.into_iter().map(|finding| (place.target.clone(), finding)));
         }
         found = pass.run(output);
+    }
+    // The repaired log no longer shows these, so this is their only report.
+    for (target, finding) in undecided {
+        output.error(format_args!("{}: {}", finding.file.display(), finding.what));
+        if let Some(checked) = found.iter_mut().find(|checked| checked.target == target) {
+            checked.damage += 1;
+            checked.findings.push(finding);
+        }
     }
     report::conclude(&found, &pass, shown, output)
 }
@@ -96,6 +113,8 @@ struct Repair {
     directory: PathBuf,
     state: State,
     done: Vec<RepairAction>,
+    /// The transactions that were aborted although they may have been committed.
+    undecided: Vec<Finding>,
     /// The directories of the logs that were repaired.
     mended: BTreeSet<PathBuf>,
 }
@@ -139,11 +158,12 @@ impl Repair {
                 continue;
             }
             let now_ms = SystemClock::new().now_ms();
-            let done = repair_partition(&self.disk, &log.dir, &findings, log, facts, now_ms)?;
-            if !done.is_empty() {
+            let repaired = repair_partition(&self.disk, &log.dir, &findings, log, facts, now_ms)?;
+            if !repaired.done.is_empty() {
                 self.mended.insert(log.dir.clone());
             }
-            self.done.extend(done);
+            self.done.extend(repaired.done);
+            self.undecided.extend(repaired.undecided);
         }
         Ok(())
     }

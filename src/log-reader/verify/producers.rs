@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, HashMap};
 
 use klamm_record::{
-    BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, advance_sequence,
+    BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, NO_SEQUENCE, NO_TIMESTAMP, Scratch,
+    advance_sequence,
 };
 use klamm_storage::PROMOTION_EPOCH_STEP;
 use klamm_storage::producer_snapshot::SnapshotEntry;
@@ -239,6 +240,8 @@ pub(super) struct Producers {
     known: HashMap<ProducerId, ProducerEntry>,
     open: BTreeMap<Offset, ProducerId>,
     has_forgotten: bool,
+    /// The last marker that a repair wrote. It may have taken the offset of any producer's records.
+    last_repair: Option<Offset>,
 }
 
 impl Producers {
@@ -266,7 +269,8 @@ impl Producers {
     /// Applies a run, and checks its first sequence number and epoch.
     pub(super) fn run(&mut self, run: &Run) -> Option<ProducerAnomaly> {
         let known = self.known.get(&run.producer_id).copied();
-        let anomaly = known.and_then(|known| sequence_anomaly(&known, run));
+        let is_complete = |known: &ProducerEntry| self.last_repair.is_none_or(|at| known.last_offset > at);
+        let anomaly = known.filter(is_complete).and_then(|known| sequence_anomaly(&known, run));
         let open_since = known.and_then(|known| known.open_since);
         let has_records = known.is_some_and(|known| known.has_records);
         self.insert(
@@ -311,6 +315,9 @@ impl Producers {
 
     /// Applies a marker. Returns any anomaly, and the transaction that it aborts.
     pub(super) fn ended(&mut self, end: &End) -> (Option<ProducerAnomaly>, Option<Aborted>) {
+        if end.timestamp_ms == NO_TIMESTAMP {
+            self.last_repair = Some(end.offset);
+        }
         let known = self.known.get(&end.producer_id).copied();
         let anomaly = known.filter(|known| end.epoch < known.epoch).map(|known| ProducerAnomaly {
             position: end.position,

@@ -4,9 +4,14 @@
 //! A segment without aborts has no `.txnindex`, so a lost file would go unnoticed and its aborted records would be
 //! served as committed. In logs with transactions, the batch headers written by an earlier process are therefore
 //! scanned once, when they are first fetched.
+//!
+//! That scan also meets the losses that may have destroyed a marker. The records of such a transaction are served as
+//! aborted, unless they are proven to be committed.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
+use std::io;
+use std::ops::Range;
 
 use klamm_record::BatchRef;
 use klamm_types::{Offset, ProducerId};
@@ -14,8 +19,11 @@ use klamm_types::{Offset, ProducerId};
 use super::Log;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
+use crate::fillers::MARKER_BYTES;
 use crate::log_files::Suffix;
-use crate::recovery::visit_batches;
+use crate::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes};
+use crate::recovery::{GapRules, visit_batches};
+use crate::scan::{ScannedBatch, Scanner};
 use crate::transaction_index::AbortedTransaction;
 
 /// How far past a fetch to scan for the markers of its transactions. The log's lock is held during the scan.
@@ -28,6 +36,17 @@ pub(super) struct AbortChecks {
     opened_at: Offset,
     /// A half-open range.
     confirmed: Cell<(Offset, Offset)>,
+    /// The base offset of the last segment that was found to reach the next one.
+    complete_segment: Cell<Option<Offset>>,
+    /// Set once a scan has met a loss.
+    interruptions: RefCell<Option<Box<Interruptions>>>,
+}
+
+#[derive(Debug, Default)]
+struct Interruptions {
+    /// The offsets whose losses are known.
+    examined: Vec<Range<Offset>>,
+    transactions: Vec<InterruptedTransaction>,
 }
 
 impl AbortChecks {
@@ -44,6 +63,72 @@ struct CompletedTransaction {
     is_aborted: bool,
 }
 
+/// A scan for the transactions that have a batch before `to`.
+struct TransactionScan<'a> {
+    to: Offset,
+    /// The scan ignores their batches.
+    interrupted: &'a [InterruptedTransaction],
+    /// The first offset that was seen of each open transaction.
+    open: HashMap<ProducerId, Offset>,
+    ended: Vec<CompletedTransaction>,
+    /// The number of open transactions that began before `to`.
+    awaited: usize,
+    bytes_ahead: u64,
+    next: Offset,
+    /// Where the segment's next batch must start.
+    position: Option<u64>,
+    /// The last offset at which a marker of an open transaction may be lost.
+    loss: Option<Offset>,
+}
+
+impl TransactionScan<'_> {
+    fn is_done(&self) -> bool {
+        self.next >= self.to && (self.awaited == 0 || self.bytes_ahead >= SCAN_AHEAD_BYTES)
+    }
+
+    fn note_loss(&mut self) {
+        if !self.open.is_empty() {
+            self.loss = Some(self.next);
+        }
+    }
+
+    fn visit(&mut self, scanner: &mut Scanner<'_>, batch: &ScannedBatch) -> io::Result<()> {
+        let is_after_invalid_bytes =
+            self.position.replace(batch.end()).is_some_and(|at| at != batch.position);
+        let may_be_marker =
+            batch.size == MARKER_BYTES as u64 || batch.header.is_some_and(|it| it.is_control());
+        let is_corrupt =
+            may_be_marker && !self.open.is_empty() && batch.check_crc(scanner.bytes(batch)?).is_err();
+        if is_after_invalid_bytes || is_corrupt {
+            self.note_loss();
+        }
+        self.bytes_ahead += if batch.base_offset >= self.to { batch.size } else { 0 };
+        self.next = batch.last_offset.next();
+        // Compaction may leave an empty transactional batch without its marker.
+        let header = batch.header.filter(|it| it.is_transactional() && it.record_count > 0 && !is_corrupt);
+        let Some(header) = header else { return Ok(()) };
+        let (producer, offset) = (header.producer_id, header.base_offset);
+        if self.interrupted.iter().any(|it| it.producer_id == producer && it.offsets.contains(&offset)) {
+            return Ok(());
+        }
+        if !header.is_control() {
+            self.awaited += usize::from(!self.open.contains_key(&producer) && offset < self.to);
+            self.open.entry(producer).or_insert(offset);
+        } else if let Some(first) = self.open.remove(&producer) {
+            self.awaited -= usize::from(first < self.to);
+            let is_aborted = BatchRef { header, bytes: scanner.bytes(batch)? }.is_abort_marker();
+            self.ended.push(CompletedTransaction { producer, offset: first, marker: offset, is_aborted });
+        }
+        Ok(())
+    }
+
+    /// The offset below which the scan is complete.
+    fn complete_to(&self) -> Offset {
+        let first_open = self.open.values().copied().min().filter(|_| self.awaited == 0);
+        first_open.unwrap_or(self.next).max(self.to)
+    }
+}
+
 impl Log {
     /// The aborted transactions that overlap `from..to`.
     ///
@@ -55,15 +140,59 @@ impl Log {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
         self.confirm_aborts(from, to.min(self.aborts.opened_at))?;
-        self.indexed_aborts(from, to)
+        self.known_aborts(from, to)
     }
 
-    /// Like [`Log::aborted_transactions`], but trusts the indexes.
-    pub(super) fn indexed_aborts(
+    /// Like [`Log::aborted_transactions`], but scans nothing.
+    pub(super) fn known_aborts(
         &self,
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
+        let interruptions = self.aborts.interruptions.borrow();
+        if interruptions.is_none() && self.losses.is_none() {
+            return self.indexed_aborts(from, to);
+        }
+        // A consumer skips a producer's records up to its abort marker, so it must not hear of one before a gap.
+        let slot = self.segment_slot(from);
+        let is_in_gap = self.segments[slot].find(&self.location, from)?.is_none();
+        let from = self.segments.get(slot + 1).filter(|_| is_in_gap).map_or(from, |next| next.base);
+        let mut found = self.indexed_aborts(from, to)?;
+        let interrupted = interruptions.iter().flat_map(|known| &known.transactions);
+        let withheld = interrupted.filter(|it| it.outcome != TransactionOutcome::Committed).map(|it| {
+            let Range { start, end } = it.offsets;
+            let producer_id = it.producer_id;
+            AbortedTransaction {
+                producer_id,
+                first_offset: start,
+                last_offset: end + -1,
+                last_stable_offset: start,
+            }
+        });
+        let of_missing_segments = self.losses.iter().flat_map(|losses| &losses.aborted).copied();
+        for aborted in of_missing_segments.chain(withheld) {
+            let covers = |it: &AbortedTransaction| {
+                it.producer_id == aborted.producer_id
+                    && it.first_offset <= aborted.first_offset
+                    && it.last_offset >= aborted.last_offset
+            };
+            if aborted.first_offset < to && aborted.last_offset >= from && !found.iter().any(covers) {
+                found.push(aborted);
+            }
+        }
+        found.sort_by_key(|aborted| aborted.last_offset);
+        Ok(found)
+    }
+
+    /// Called before the log is truncated to `offset`.
+    pub(super) fn forget_interruptions_from(&mut self, offset: Offset) {
+        self.aborts = AbortChecks::below(self.aborts.opened_at.min(offset));
+        if let Some(losses) = &mut self.losses {
+            losses.aborted.retain(|aborted| aborted.last_offset.next() < offset);
+        }
+    }
+
+    fn indexed_aborts(&self, from: Offset, to: Offset) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
         for segment in &self.segments[self.segment_slot(from)..] {
             let entries = segment.transactions(&self.location)?.entries();
@@ -85,7 +214,7 @@ impl Log {
     fn confirm_aborts(&self, from: Offset, to: Offset) -> Result<(), StorageError> {
         let (begin, end) = self.aborts.confirmed.get();
         let (begin, from) = if (begin..=end).contains(&from) { (begin, end) } else { (from, from) };
-        if from >= to || !self.has_transactions_at(from)? {
+        if from >= to || !(self.has_transactions_at(from)? || self.is_before_loss(from)?) {
             return Ok(());
         }
         let (ended, confirmed_to) = self.transactions_from(from, to)?;
@@ -112,6 +241,21 @@ impl Log {
         Ok(is_transactional || self.active_producers().any(|producer| producer.coordinator_epoch >= 0))
     }
 
+    /// Whether offsets are lost after the segment of `offset`. The producers of its transactions may have expired.
+    fn is_before_loss(&self, offset: Offset) -> Result<bool, StorageError> {
+        let slot = self.segment_slot(offset);
+        let (segment, Some(next)) = (&self.segments[slot], self.segments.get(slot + 1)) else {
+            return Ok(false);
+        };
+        if self.aborts.complete_segment.get() == Some(segment.base) {
+            return Ok(false);
+        }
+        let end = segment.last_batch(&self.location)?.map_or(segment.base, |last| last.last_offset.next());
+        let is_lost = self.is_lost(&(end..next.base));
+        self.aborts.complete_segment.set((!is_lost).then_some(segment.base));
+        Ok(is_lost)
+    }
+
     /// Scans for the transactions that end at or after `from`, up to the last one with a batch before `to`. Also
     /// returns the offset below which the scan is complete.
     fn transactions_from(
@@ -119,39 +263,92 @@ impl Log {
         from: Offset,
         to: Offset,
     ) -> Result<(Vec<CompletedTransaction>, Offset), StorageError> {
-        let (mut open, mut ended) = (HashMap::new(), Vec::new());
-        let (mut awaited, mut bytes_ahead, mut next) = (0_usize, 0, from);
-        for segment in self.segments[self.segment_slot(from)..].chunks(1) {
-            visit_batches(&self.location, segment, from..self.log_end_offset, |scanner, batch| {
-                bytes_ahead += if batch.base_offset >= to { batch.size } else { 0 };
-                next = batch.last_offset.next();
-                // Compaction may leave an empty transactional batch without its marker.
-                if let Some(header) = batch.header.filter(|it| it.is_transactional() && it.record_count > 0) {
-                    let (producer, offset) = (header.producer_id, header.base_offset);
-                    if !header.is_control() {
-                        awaited += usize::from(!open.contains_key(&producer) && offset < to);
-                        open.entry(producer).or_insert(offset);
-                    } else if let Some(first) = open.remove(&producer) {
-                        awaited -= usize::from(first < to);
-                        let marker = BatchRef { header, bytes: scanner.bytes(batch)? };
-                        if marker.check_crc().is_ok() {
-                            ended.push(CompletedTransaction {
-                                producer,
-                                offset: first,
-                                marker: offset,
-                                is_aborted: marker.is_abort_marker(),
-                            });
-                        }
-                    }
-                }
-                Ok(next < to || (awaited > 0 && bytes_ahead < SCAN_AHEAD_BYTES))
-            })?;
-            if next >= to && (awaited == 0 || bytes_ahead >= SCAN_AHEAD_BYTES) {
+        let interrupted;
+        let mut scan = self.scan_transactions(from, to, &[])?;
+        if let Some(loss) = scan.loss {
+            interrupted = self.examine_losses(from, loss)?;
+            scan = self.scan_transactions(from, to, &interrupted)?;
+        }
+        let complete_to = scan.complete_to();
+        Ok((scan.ended, complete_to))
+    }
+
+    fn scan_transactions<'a>(
+        &self,
+        from: Offset,
+        to: Offset,
+        interrupted: &'a [InterruptedTransaction],
+    ) -> Result<TransactionScan<'a>, StorageError> {
+        let (open, ended) = (HashMap::new(), Vec::new());
+        let mut scan = TransactionScan {
+            to,
+            interrupted,
+            open,
+            ended,
+            awaited: 0,
+            bytes_ahead: 0,
+            next: from,
+            position: None,
+            loss: None,
+        };
+        for slot in self.segment_slot(from)..self.segments.len() {
+            visit_batches(
+                &self.location,
+                &self.segments[slot..=slot],
+                from..self.log_end_offset,
+                |scanner, batch| scan.visit(scanner, batch).map(|()| !scan.is_done()),
+            )?;
+            if scan.is_done() {
                 break;
             }
+            let has_invalid_tail = scan.position.replace(0).is_some_and(|at| at != self.segments[slot].size);
+            let gap = self.segments.get(slot + 1).map(|next| scan.next..next.base);
+            if has_invalid_tail || gap.is_some_and(|gap| self.is_lost(&gap)) {
+                scan.note_loss();
+            }
         }
-        let first_open = open.into_values().min().filter(|_| awaited == 0);
-        Ok((ended, first_open.unwrap_or(next).max(to)))
+        Ok(scan)
+    }
+
+    /// Whether segments are missing in this gap between two others.
+    fn is_lost(&self, gap: &Range<Offset>) -> bool {
+        let mut orphans = self.losses.iter().flat_map(|losses| &losses.orphans);
+        GapRules::new(&self.options, self.cleaner_point).is_loss(gap)
+            || orphans.any(|base| gap.contains(base))
+    }
+
+    /// The interrupted transactions, including those from `from` up to the loss at `loss`. Reads their segments and the
+    /// next one, once.
+    fn examine_losses(
+        &self,
+        from: Offset,
+        loss: Offset,
+    ) -> Result<Vec<InterruptedTransaction>, StorageError> {
+        let mut known = self.aborts.interruptions.borrow_mut();
+        let known = known.get_or_insert_default();
+        if known.examined.iter().any(|examined| examined.contains(&from) && examined.contains(&loss)) {
+            return Ok(known.transactions.clone());
+        }
+        let base_of = |slot: usize| self.segments.get(slot).map_or(Offset(i64::MAX), |segment| segment.base);
+        let (start, last) = (base_of(self.segment_slot(from)), self.segment_slot(loss));
+        let (disk, dir) = (&*self.location.disk, &self.location.dir);
+        let offsets = start..base_of(last + 2);
+        let read =
+            TransactionOutcomes::of_log(disk, dir, offsets, self.log_end_offset, |gap| self.is_lost(gap));
+        let examined = start..base_of(last + 1);
+        let outcomes = read.map_err(StorageError::io("read", dir))?;
+        for transaction in outcomes.interrupted().iter().filter(|it| it.offsets.end <= examined.end) {
+            if known.transactions.contains(transaction) {
+                continue;
+            }
+            if transaction.outcome == TransactionOutcome::Unknown {
+                let why = format!("{}, so its records are withheld", transaction.describe_unknown());
+                tracing::error!("{}", Damage::new(DamageKind::Corrupt, dir, loss..loss, why));
+            }
+            known.transactions.push(transaction.clone());
+        }
+        known.examined.push(examined);
+        Ok(known.transactions.clone())
     }
 
     fn contradiction(&self, transaction: &CompletedTransaction) -> Damage {

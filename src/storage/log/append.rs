@@ -336,6 +336,10 @@ impl Log {
         self.producers.set_end_offset(base);
         let snapshot = self.producers.take_snapshot(&self.location)?;
         self.unsynced_snapshots.extend(snapshot);
+        // A segment that starts after the end gets its first batch next.
+        if base == self.log_end_offset {
+            self.assert_invariants();
+        }
         Ok(())
     }
 
@@ -370,6 +374,7 @@ impl Log {
                 self.segments[slot].append_aborted_transaction(&self.location, aborted)?;
             }
         }
+        self.assert_appended(size_before);
         self.unflushed_since_ms.get_or_insert(now_ms);
         self.limit_open_files();
         let must_flush = self.is_flush_due_by_count();

@@ -178,11 +178,18 @@ impl Log {
             let last = LastRecord { data_offset, epoch: producer.epoch };
             (!is_after_range).then_some((producer.producer_id, last))
         });
+        let first = self.first_segment_base_offset();
+        // The cleaner would join the segments around a loss, and with them a transaction and a later one's marker.
+        let aborted = if self.losses.is_some() {
+            self.aborted_transactions(first, upper)?
+        } else {
+            self.known_aborts(first, upper)?
+        };
         let abort = Arc::new(AtomicBool::new(false));
         let source = CleaningSource {
             location: self.location.clone(),
             segments: segments.collect(),
-            aborted: self.indexed_aborts(self.first_segment_base_offset(), upper)?,
+            aborted,
             last_records: last_records.collect(),
             abort: Arc::clone(&abort),
         };
@@ -266,6 +273,7 @@ impl Log {
         });
         self.segments.splice(slot..slot + old.len(), segments);
         self.dir_changes += 1;
+        self.assert_invariants();
         Ok(())
     }
 

@@ -142,6 +142,7 @@ impl Log {
         if self.flushed_offset >= self.log_end_offset {
             self.unflushed_since_ms = None;
         }
+        self.assert_offsets();
     }
 
     /// Returns `true` once after a segment was rolled or `flush.messages` was reached. The owner must flush soon: until

@@ -99,10 +99,12 @@ impl Log {
             cleaning: Weak::new(),
             copy_mode: CopyMode::None,
             mirror: None,
+            losses: None,
         };
         if let Some(topic_id) = topic_id {
             log.assign_topic_id(topic_id)?;
         }
+        log.assert_invariants();
         Ok(log)
     }
 
@@ -121,8 +123,24 @@ impl Log {
         hints: OpenHints,
         now_ms: i64,
     ) -> Result<(Self, Recovered), StorageError> {
+        let unsynced_from = if hints.clean { Offset(i64::MAX) } else { hints.recovery_point };
+        Self::open_unsynced_from(context, dir, partition, options, hints, unsynced_from, now_ms)
+    }
+
+    /// Like [`Log::open`], for a caller that has recovery check more than what may be unsynced. Only the batches from
+    /// `unsynced_from` on are written again.
+    pub fn open_unsynced_from(
+        context: &LogDirContext,
+        dir: &Path,
+        partition: TopicPartition,
+        options: LogOptions,
+        hints: OpenHints,
+        unsynced_from: Offset,
+        now_ms: i64,
+    ) -> Result<(Self, Recovered), StorageError> {
         let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
-        let loaded = recovery::load(&location, &context.deletions, &options, &hints, now_ms)?;
+        let loaded = recovery::load(&location, &context.deletions, &options, &hints, unsynced_from, now_ms)?;
+        let has_losses = loaded.losses.start.is_some() || !loaded.losses.orphans.is_empty();
         // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
@@ -160,6 +178,7 @@ impl Log {
             cleaning: Weak::new(),
             copy_mode: CopyMode::None,
             mirror: loaded.mirror.map(Box::new),
+            losses: has_losses.then(|| Box::new(loaded.losses)),
         };
         if log.flushed_offset < log.log_end_offset {
             log.unflushed_since_ms = Some(now_ms);
@@ -173,6 +192,7 @@ impl Log {
             // Records that a killed process left in the page cache must be durable before they become visible.
             log.flush()?;
         }
+        log.assert_invariants();
         // Startup may open thousands of logs, and most are not needed soon.
         log.close_files();
         Ok((log, loaded.recovered))
@@ -218,6 +238,7 @@ impl Log {
     /// the log directory must not be marked clean.
     pub fn close_clean(&mut self) -> Result<(), StorageError> {
         self.abort_cleaning();
+        self.remove_obsolete_orphans()?;
         if self.is_modified {
             let slot = self.segments.len() - 1;
             self.segments[slot].finish(&self.location)?;

@@ -15,7 +15,9 @@ mod aborted;
 mod append;
 mod clean;
 mod flush;
+mod invariants;
 mod lifecycle;
+mod losses;
 mod mirror;
 mod producer_history;
 mod read;
@@ -47,6 +49,7 @@ use super::log_files::LogLocation;
 use super::offset_checkpoints::{Generation, OffsetCheckpoints};
 use super::options::LogOptions;
 use super::producer_state::{ActiveProducer, ProducerStateManager};
+use super::recovery::KnownLosses;
 use super::segment::Segment;
 
 #[derive(Debug)]
@@ -96,6 +99,8 @@ pub struct Log {
     copy_mode: CopyMode,
     /// Set if the log has a `mirror-checkpoint`.
     mirror: Option<Box<MirrorCheckpoint>>,
+    /// Set if startup found segments missing.
+    losses: Option<Box<KnownLosses>>,
 }
 
 impl Log {
@@ -232,6 +237,7 @@ impl Log {
     /// entry becomes durable with the flush of its first batch. Losing it earlier is harmless, because the next epoch
     /// starts at the same offset.
     pub fn assign_epoch_start(&mut self, epoch: LeaderEpoch, start: Offset) {
+        debug_assert!(start <= self.log_end_offset, "{}: an epoch starts after the end", self.partition);
         self.has_unwritten_epoch |= self.epochs.assign(epoch, start);
     }
 
@@ -251,6 +257,7 @@ impl Log {
         }
         self.high_watermark = capped;
         self.producers.high_watermark_advanced(capped);
+        self.assert_offsets();
         true
     }
 

@@ -98,6 +98,7 @@ impl Log {
         self.producers.adopt(&current.producers);
         self.epochs.clone_from(&current.epochs);
         (self.has_unstored_epochs, self.has_unwritten_epoch) = (true, current.has_unwritten_epoch);
+        self.assert_invariants();
         self.flush()
     }
 

@@ -69,6 +69,8 @@ impl Log {
         }
         let bytes = self.segments[..count].iter().map(|segment| segment.size).sum();
         self.remove_segments(0..count, now_ms)?;
+        self.remove_obsolete_orphans()?;
+        self.assert_invariants();
         tracing::debug!(partition = %self.partition, count, bytes, start = %self.log_start_offset, "segments deleted");
         Ok(Deleted { segments: count, bytes })
     }
@@ -87,6 +89,7 @@ impl Log {
     }
 
     pub(super) fn advance_log_start(&mut self, offset: Offset) {
+        self.trim_lost_start(offset);
         if offset <= self.log_start_offset {
             return;
         }
@@ -95,6 +98,7 @@ impl Log {
         self.high_watermark = self.high_watermark.max(offset);
         self.producers.log_start_advanced(offset);
         self.has_unstored_epochs |= self.epochs.truncate_from_start(offset);
+        self.assert_offsets();
     }
 
     /// Counts the leading segments that satisfy `is_due` and are below the high watermark. An empty active segment is

@@ -43,6 +43,8 @@ impl Log {
         // Producer snapshots are removed too.
         self.dir_changes += 1;
         let slot = self.segment_slot(offset);
+        self.remove_orphans(|base| base >= offset)?;
+        self.forget_interruptions_from(offset);
         self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
         self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
         self.is_modified = true;
@@ -52,6 +54,7 @@ impl Log {
         self.log_start_offset = self.log_start_offset.min(offset);
         self.local_log_start_offset = self.local_log_start_offset.min(offset);
         self.reload_producers(now_ms)?;
+        self.assert_invariants();
         Ok(true)
     }
 
@@ -61,14 +64,18 @@ impl Log {
         self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
         self.abort_cleaning();
         self.cleaner_point = None;
+        // The epochs go first: after a crash, epochs before the first segment would show a loss.
+        self.has_unstored_epochs |= self.epochs.clear();
+        self.store_epochs()?;
+        self.remove_orphans(|_| true)?;
+        self.forget_interruptions_from(Offset::ZERO);
+        self.losses = None;
         self.remove_segments(0..self.segments.len(), now_ms)?;
         self.segments.clear();
         let jitter_ms = self.options.random_jitter_ms();
         let segment = crate::segment::Segment::create(&self.location, offset, jitter_ms, None, now_ms)?;
         self.segments.push(segment);
         self.dir_changes += 1;
-        self.has_unstored_epochs |= self.epochs.clear();
-        self.store_epochs()?;
         self.producers.reset(&self.location, offset)?;
         self.unsynced_snapshots.clear();
         self.log_end_offset = offset;
@@ -78,6 +85,7 @@ impl Log {
         self.flushed_offset = offset;
         self.unflushed_since_ms = None;
         self.is_modified = true;
+        self.assert_invariants();
         Ok(())
     }
 

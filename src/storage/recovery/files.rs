@@ -13,9 +13,7 @@ use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::rename_to_kept;
 use crate::log::MIRROR_FILE;
-use crate::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
-};
+use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
 
@@ -29,6 +27,8 @@ pub(super) struct Files {
     pub(super) snapshots: BTreeSet<Offset>,
     /// Indexes whose `.log` is missing.
     pub(super) orphans: BTreeSet<Offset>,
+    /// Segments that were being deleted.
+    pub(super) deleted: BTreeSet<Offset>,
     /// A last segment that is missing or empty, although its time index has entries or is the only file left.
     pub(super) lost_last: Option<Offset>,
     pub(super) has_metadata: bool,
@@ -47,9 +47,13 @@ pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> 
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
     let mut cleaned_from: Option<Offset> = None;
     let mut names = Vec::with_capacity(entries.len());
+    let mut files = Files::default();
     for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
         let name = entry.name;
         if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
+            if let Some((base, Suffix::Log)) = name.strip_suffix(DELETED_SUFFIX).and_then(parse_file_name) {
+                files.deleted.insert(base);
+            }
             remove(&name)?;
         } else if let Some(rest) = name.strip_suffix(CLEANED_SUFFIX) {
             if let Some((base, _)) = parse_file_name(rest) {
@@ -68,26 +72,26 @@ pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> 
     for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
         remove(&name)?;
     }
-    let mut files = Files::default();
     names.iter().for_each(|name| files.add(name));
     if !swaps.is_empty() {
         swap_in(location, &swaps, &mut files)?;
     }
     correct_names(location, &mut files)?;
     files.lost_last = lost_last(location, &files)?;
-    let orphans = [
-        (Suffix::OffsetIndex, &mut files.offset_indexes),
-        (Suffix::TimeIndex, &mut files.time_indexes),
-        (Suffix::TransactionIndex, &mut files.transaction_indexes),
-    ];
-    for (suffix, bases) in orphans {
-        for base in bases.difference(&files.logs) {
-            remove(&file_name(*base, suffix))?;
-            files.orphans.insert(*base);
-        }
+    for bases in [&mut files.offset_indexes, &mut files.time_indexes, &mut files.transaction_indexes] {
+        files.orphans.extend(bases.difference(&files.logs));
         bases.retain(|base| files.logs.contains(base));
     }
     Ok(files)
+}
+
+/// Removes the indexes of a segment whose `.log` is missing.
+pub(crate) fn remove_indexes(location: &LogLocation, base: Offset) -> Result<(), StorageError> {
+    for suffix in [Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex] {
+        let path = location.file(base, suffix);
+        location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+    }
+    Ok(())
 }
 
 fn lost_last(location: &LogLocation, files: &Files) -> Result<Option<Offset>, StorageError> {

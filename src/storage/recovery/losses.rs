@@ -1,21 +1,119 @@
 //! Data loss that no crash explains and that is visible without reading sealed segments. It is logged as an error, and
 //! the log is opened with the remaining records.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::files::Files;
-use super::{LoadedLog, LogLoader};
+use super::files::{Files, remove_indexes};
+use super::{LoadedLog, LogLoader, transactions};
 use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
-use crate::fillers::fillers;
+use crate::fillers::{MarkerBatch, fill_offsets};
 use crate::log_files::Suffix;
+use crate::options::LogOptions;
 use crate::segment::Segment;
+use crate::transaction_index::{AbortedTransaction, TransactionIndex};
 
-/// Logs missing or empty segments, judged by file names and sizes. Other gaps are found when they are read.
+/// The missing segments of a log, as far as other files show them.
+#[derive(Debug, Default)]
+pub(crate) struct KnownLosses {
+    pub(crate) start: Option<LostStart>,
+    /// The base offsets of missing segments whose indexes remain.
+    pub(crate) orphans: Vec<Offset>,
+    /// The transactions with records before a missing segment that its transaction index lists. Each ends at the gap.
+    pub(crate) aborted: Vec<AbortedTransaction>,
+}
+
+/// Segments are missing before the first one. The first leader epoch still shows where they began.
+#[derive(Debug)]
+pub(crate) struct LostStart {
+    pub(crate) offset: Offset,
+    /// The log's entry in `log-start-offset-checkpoint`.
+    pub(crate) checkpointed: Option<Offset>,
+}
+
+/// Tells a lost segment from a gap that the cleaner has left.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct GapRules {
+    /// A gap that ends after this offset is a loss.
+    cleaned_to: Offset,
+}
+
+impl GapRules {
+    pub(crate) fn new(options: &LogOptions, cleaner_point: Option<Offset>) -> Self {
+        // A replica may have been cleaned as far as any other.
+        let is_unbounded = options.compact && options.is_replicated;
+        Self { cleaned_to: if is_unbounded { Offset(i64::MAX) } else { cleaner_point.unwrap_or_default() } }
+    }
+
+    pub(crate) fn is_loss(self, gap: &Range<Offset>) -> bool {
+        !gap.is_empty() && gap.end > self.cleaned_to
+    }
+}
+
+/// Detects and logs missing first segments. A deletion advances the checkpoint or the first leader epoch, or else was
+/// interrupted and has left its renamed files.
+pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) -> Option<LostStart> {
+    let (location, checkpointed) = (loader.location, loader.hints.log_start_offset);
+    let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| loader.is_partition())?;
+    let lost = checkpointed.unwrap_or_default().max(*first_epoch)..loaded.log_start_offset;
+    if lost.is_empty() || files.deleted.first().is_some_and(|base| *base <= lost.start) {
+        return None;
+    }
+    let offset = lost.start;
+    let why = "the first segment is missing, and retention did not delete it";
+    let damage = Damage::new(DamageKind::Missing, &location.dir, lost, why);
+    tracing::error!("{}", damage.in_file(location.file(offset, Suffix::Log)));
+    Some(LostStart { offset, checkpointed })
+}
+
+/// Retains the indexes of lost segments, and removes those that a crash has left. They show the loss even in a
+/// compacted log, they prove aborts, and a restored `.log` needs them.
+pub(super) fn sort_out_orphans(
+    loader: &LogLoader<'_>,
+    loaded: &mut LoadedLog,
+    files: &Files,
+) -> Result<(), StorageError> {
+    let LogLoader { location, options, hints, .. } = loader;
+    // The cleaner removes a segment's files one by one.
+    let may_be_cleaned = !hints.clean && (options.compact || hints.cleaner_point.is_some());
+    let start = loaded.losses.start.as_ref().map_or(loaded.log_start_offset, |lost| lost.offset);
+    for &base in &files.orphans {
+        let slot = loaded.segments.partition_point(|segment| segment.base <= base);
+        let before = slot.checked_sub(1).map(|slot| &loaded.segments[slot]);
+        if let Some(created) = before.filter(|segment| segment.base == base) {
+            let path = location.file(base, Suffix::TransactionIndex);
+            if created.size == 0 {
+                location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+            }
+            continue;
+        }
+        let last = before.map(|segment| segment.last_batch(location)).transpose()?.flatten();
+        let gap_start = last.map_or(before.map_or(start, |it| it.base).min(base), |it| it.last_offset.next());
+        let next_orphan = files.orphans.range(base.next()..).next().copied().unwrap_or(Offset(i64::MAX));
+        let is_lost = loaded.segments.get(slot).is_some_and(|next| next.base.min(next_orphan) > start)
+            && gap_start <= base
+            && loader.is_partition()
+            && (before.is_none() || !may_be_cleaned);
+        if !is_lost {
+            remove_indexes(location, base)?;
+            continue;
+        }
+        loaded.losses.orphans.push(base);
+        let path = location.file(base, Suffix::TransactionIndex);
+        let index = TransactionIndex::load(location, base).map_err(StorageError::io("read", &path))?;
+        let earlier = index.iter().flat_map(|index| index.entries()).filter(|it| it.first_offset < gap_start);
+        let last_offset = gap_start + -1;
+        loaded.losses.aborted.extend(earlier.map(|entry| AbortedTransaction { last_offset, ..*entry }));
+    }
+    Ok(())
+}
+
+/// Logs missing or empty segments after the first, judged by file names and sizes. Other gaps are found when they are read.
 pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
     let LogLoader { location, options, hints, .. } = loader;
     let log = |base, lost: Range<Offset>, why: &str| {
@@ -29,12 +127,6 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
         return;
     }
     let start = loaded.log_start_offset;
-    if let Some((_, first_epoch)) = loaded.epochs.entries().first()
-        && hints.log_start_offset.is_none_or(|listed| listed < start)
-    {
-        let due = hints.log_start_offset.unwrap_or_default().max(*first_epoch);
-        log(due, due..start, "the first segment is missing, and retention did not delete it");
-    }
     let is_compacted = options.compact || hints.cleaner_point.is_some();
     for pair in loaded.segments.windows(2) {
         let (base, end) = (pair[0].base, pair[1].base);
@@ -49,7 +141,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
 }
 
 /// Logs an error if the log ends before its recovery point or its latest producer snapshot.
-pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) {
+pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files, is_filled: bool) {
     let LogLoader { location, hints, .. } = loader;
     let (dir, end) = (location.dir.display(), loaded.log_end_offset);
     let snapshot = files.snapshots.last().copied().unwrap_or_default();
@@ -68,7 +160,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
     }
     let remedy = if loader.options.is_replicated {
         "They are fetched again if another replica is the leader"
-    } else if skips_lost_offsets(loader, loaded) && has_torn_tail(loaded) {
+    } else if is_filled {
         "The torn batch is truncated, and new records get later offsets; only a backup has these records"
     } else if skips_lost_offsets(loader, loaded) {
         "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair'"
@@ -95,22 +187,48 @@ fn has_torn_tail(loaded: &LoadedLog) -> bool {
     loaded.recovered.bytes_truncated > 0 && loaded.recovered.segments_dropped == 0
 }
 
-/// Rolls a segment at the recovery point of a log that ends before it. A group may have committed the lost offsets, and
-/// would skip new records that reused them. The segment starts with an empty batch, because a consumer crosses a gap
-/// only by reading a batch after it, and would otherwise never reach the log end offset.
+/// Ends a recovered log so that later records are read correctly.
 ///
-/// After a torn write, the empty batch covers the lost offsets, which completes the repair. A missing segment may still
-/// be restored, so its gap stays visible.
-pub(super) fn roll_past_lost_offsets(
+/// A log that ends before its recovery point continues there. A group may have committed the lost offsets, and would
+/// skip new records that reused them. After a torn write, markers and empty batches cover the lost offsets, which
+/// completes the repair. A missing segment may still be restored, and only a repair may abort a transaction whose
+/// outcome is unknown, so in these cases the gap stays visible.
+pub(super) fn complete_end(
     loader: &LogLoader<'_>,
     loaded: &mut LoadedLog,
+    files: &Files,
 ) -> Result<(), StorageError> {
+    let (end, synced) = (loaded.log_end_offset, loader.hints.recovery_point);
     if !skips_lost_offsets(loader, loaded) {
+        log_missing_end(loader, loaded, files, false);
+        let markers = transactions::markers_after_truncation(loader, loaded)?;
+        return roll_with(loader, loaded, end..end, &markers);
+    }
+    let markers = transactions::lost_markers(loader, loaded)?;
+    let is_filled = has_torn_tail(loaded) && markers.unknown.is_empty();
+    log_missing_end(loader, loaded, files, is_filled);
+    if is_filled {
+        return roll_with(loader, loaded, end..synced, &markers.proven);
+    }
+    loader.skip_gap(loaded, loaded.segments.len() - 1, synced)?;
+    // A consumer crosses a gap only by reading a batch after it, and would otherwise never reach the log end offset.
+    roll_with(loader, loaded, synced..synced.next(), &[])
+}
+
+/// Rolls a segment that starts with `markers`, and has empty batches for the rest of `offsets`.
+fn roll_with(
+    loader: &LogLoader<'_>,
+    loaded: &mut LoadedLog,
+    offsets: Range<Offset>,
+    markers: &[MarkerBatch],
+) -> Result<(), StorageError> {
+    let (location, base) = (loader.location, offsets.start);
+    let end = offsets.end.max(base + markers.len() as i64);
+    if end == base {
         return Ok(());
     }
-    let (location, synced) = (loader.location, loader.hints.recovery_point);
-    let (base, last_offset) =
-        if has_torn_tail(loaded) { (loaded.log_end_offset, synced + -1) } else { (synced, synced) };
+    let markers: BTreeMap<Offset, MarkerBatch> =
+        (base.0..).map(Offset).zip(markers.iter().copied()).collect();
     // The new segment replaces one that the truncation left empty.
     loaded.segments.pop_if(|last| last.base == base);
     if let Some(last) = loaded.segments.last_mut() {
@@ -122,7 +240,7 @@ pub(super) fn roll_past_lost_offsets(
         synced.map_err(StorageError::io("sync a file of", &location.dir))?;
     }
     let (path, bytes) =
-        (location.file(base, Suffix::Log), fillers(base, last_offset, loaded.epochs.entries()).concat());
+        (location.file(base, Suffix::Log), fill_offsets(base..end, loaded.epochs.entries(), &markers));
     replace_file(&*location.disk, &path, &bytes).map_err(StorageError::io("create", &path))?;
     let slot = loaded.segments.len();
     loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, loader.now_ms));

@@ -1,14 +1,15 @@
 //! Loads and recovers a log at startup (Kafka's `LogLoader`).
 //!
 //! 1. `.deleted`, `.cleaned` and `.tmp` files are removed. Complete `.swap` segments replace those that they cover.
-//! 2. The remaining `.log` files are the segments. An index without a `.log` is removed. A `.log` without an index is
-//!    checked against its name, because it may have been copied or renamed.
+//! 2. The remaining `.log` files are the segments. A `.log` without an index is checked against its name, because it
+//!    may have been copied or renamed. An index without a `.log` is removed, unless it is that of a lost segment.
 //! 3. After a clean shutdown, the last segment is read from its last index entry on. It must end with a complete batch
 //!    at the recovery point; otherwise it is recovered as after a crash.
 //! 4. After an unclean shutdown, every batch from the recovery point's segment on is validated. The log is truncated at
 //!    the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
 //!    So are segments that do not start where the previous one ends, except for gaps below the recovery point, which
-//!    the cleaner leaves.
+//!    the cleaner leaves. The batches after the recovery point are written again: after a failed sync, the page cache
+//!    has them but no later sync would write them.
 //! 5. The leader epoch cache and the producer state are rebuilt to match.
 //!
 //! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
@@ -18,13 +19,18 @@
 
 mod files;
 mod losses;
+mod transactions;
 
+use std::cell::OnceCell;
 use std::io;
 use std::ops::Range;
 
+pub(crate) use files::remove_indexes;
 use files::{Files, list_files, list_segments};
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
+pub(crate) use losses::{GapRules, KnownLosses, LostStart};
+use transactions::StateReplay;
 
 use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::damage::describe_offsets;
@@ -36,10 +42,12 @@ use super::leader_epochs::LeaderEpochs;
 use super::log::MirrorCheckpoint;
 use super::log_files::{LogLocation, Suffix};
 use super::options::LogOptions;
+use super::outcomes::TransactionOutcomes;
 use super::partition_dir::{DirKind, PartitionDir};
 use super::producer_state::{Marker, ProducerStateManager};
 use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};
+use super::transaction_index::AbortedTransaction;
 use crate::METADATA_TOPIC;
 
 /// The checkpointed state of a log that is being opened.
@@ -86,6 +94,9 @@ pub(super) struct LoadedLog {
     pub(super) unsynced_indexes: Vec<Offset>,
     pub(super) recovered: Recovered,
     pub(super) mirror: Option<MirrorCheckpoint>,
+    pub(super) losses: KnownLosses,
+    /// The entries that the last recovered segment's transaction index had beyond its last batch.
+    lost_aborts: Vec<AbortedTransaction>,
 }
 
 pub(super) fn load(
@@ -93,6 +104,7 @@ pub(super) fn load(
     deletions: &DeletionQueue,
     options: &LogOptions,
     hints: &OpenHints,
+    unsynced_from: Offset,
     now_ms: i64,
 ) -> Result<LoadedLog, StorageError> {
     let files = list_files(location)?;
@@ -123,9 +135,13 @@ pub(super) fn load(
         unsynced_indexes: Vec::new(),
         recovered: Recovered::default(),
         mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
+        losses: KnownLosses::default(),
+        lost_aborts: Vec::new(),
     };
     loaded.producers.set_forget_offset(loaded.mirror.map_or(Offset::UNKNOWN, |it| it.producers_from));
-    let loader = LogLoader { location, deletions, options, hints, now_ms };
+    let outcomes = OnceCell::new();
+    let loader = LogLoader { location, deletions, options, hints, unsynced_from, now_ms, outcomes };
+    loaded.losses.start = losses::lost_start(&loader, &loaded, &files);
     losses::log_missing_segments(&loader, &loaded, &files);
     let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());
     // Leader epochs and aborted transactions can be rebuilt from the batches.
@@ -134,11 +150,13 @@ pub(super) fn load(
     match loader.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
         Some(end) => {
             loader.load_clean(&mut loaded, end)?;
-            losses::log_missing_end(&loader, &loaded, &files);
+            losses::log_missing_end(&loader, &loaded, &files, false);
         }
         None => loader.recover_log(&mut loaded, &files, rebuild_from)?,
     }
-    loaded.epochs.truncate_from_start(loaded.log_start_offset);
+    losses::sort_out_orphans(&loader, &mut loaded, &files)?;
+    let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);
+    loaded.epochs.truncate_from_start(lost_start.unwrap_or(loaded.log_start_offset));
     if loaded.epochs != epochs || !epochs_are_whole {
         loaded.epochs.store(location)?;
     }
@@ -153,7 +171,11 @@ struct LogLoader<'a> {
     deletions: &'a DeletionQueue,
     options: &'a LogOptions,
     hints: &'a OpenHints,
+    /// The batches from this offset on may be only in the page cache.
+    unsynced_from: Offset,
     now_ms: i64,
+    /// Read when a transaction is open at a loss.
+    outcomes: OnceCell<TransactionOutcomes>,
 }
 
 impl LogLoader<'_> {
@@ -191,10 +213,13 @@ impl LogLoader<'_> {
     /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
     /// their owners fetch what is missing.
     fn is_sole_log(&self) -> bool {
-        let is_partition = |dir: PartitionDir| {
-            dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC
-        };
-        !self.options.is_replicated && PartitionDir::parse(&self.location.dir).is_some_and(is_partition)
+        !self.options.is_replicated && self.is_partition()
+    }
+
+    /// Whether this is the current log of a regular partition.
+    fn is_partition(&self) -> bool {
+        PartitionDir::parse(&self.location.dir)
+            .is_some_and(|dir| dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC)
     }
 
     /// After a clean shutdown, trusts the segments and loads the producer state from its snapshot.
@@ -220,6 +245,9 @@ impl LogLoader<'_> {
         let from = rebuild_from.map_or(self.hints.recovery_point, |from| from.min(self.hints.recovery_point));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         let base = loaded.segments[first].base;
+        // The later snapshots show which transactions continue after a loss, so they are removed last.
+        let later: Vec<Offset> = files.snapshots.range(base.next()..).copied().collect();
+        later.iter().for_each(|offset| _ = loaded.producers.release_snapshot(*offset));
         self.load_producers(loaded, (loaded.log_start_offset.min(base), base))?;
         close_stale_transactions(
             self.location,
@@ -233,13 +261,19 @@ impl LogLoader<'_> {
             let discontinuity = if slot > first { self.discontinuity(loaded, slot) } else { None };
             let (fault, kept) = match discontinuity {
                 Some(fault) => (Some(fault), slot),
-                None => (self.recover_segment(loaded, slot, &mut newest)?, slot + 1),
+                None => {
+                    if slot > first {
+                        self.skip_gap(loaded, slot - 1, loaded.segments[slot].base)?;
+                    }
+                    (self.recover_segment(loaded, slot, &mut newest)?, slot + 1)
+                }
             };
             if let Some(fault) = fault {
                 let (dir, end) = (self.location.dir.display(), loaded.log_end_offset);
                 tracing::warn!(directory = %dir, %end, fault, "the log was truncated after its last valid batch");
                 loaded.recovered.fault = Some(fault);
                 loaded.recovered.segments_dropped = last + 1 - kept;
+                transactions::examine(self, &loaded.producers)?;
                 self.save_segments(&loaded.segments[kept..])?;
                 self.drop_segments(loaded, kept)?;
                 self.reopen_last(loaded);
@@ -249,14 +283,29 @@ impl LogLoader<'_> {
                 loaded.segments[slot].seal(self.location)?;
             }
         }
-        losses::log_missing_end(self, loaded, files);
-        losses::roll_past_lost_offsets(self, loaded)?;
+        losses::complete_end(self, loaded, files)?;
+        for offset in later.into_iter().filter(|offset| !loaded.producers.snapshots().contains(offset)) {
+            self.remove_snapshot(offset)?;
+        }
         loaded.flushed_offset = self.hints.recovery_point.min(loaded.log_end_offset);
         self.prune_snapshots(loaded)?;
         // Retain an epoch that starts at the log end offset and has no records yet.
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
         find_first_epochs(self.location, &loaded.segments, loaded.log_start_offset, &mut loaded.epochs)?;
         self.reset_if_end_below_start(loaded)
+    }
+
+    /// Continues at `next_base` after the recovered segment in `slot`. If offsets are missing in between, so may be
+    /// markers, and the segment's transaction index keeps what it knew of them.
+    fn skip_gap(&self, loaded: &mut LoadedLog, slot: usize, next_base: Offset) -> Result<(), StorageError> {
+        let gap = loaded.log_end_offset..next_base;
+        for aborted in loaded.lost_aborts.drain(..).filter(|aborted| gap.contains(&aborted.last_offset)) {
+            loaded.segments[slot].append_aborted_transaction(self.location, aborted)?;
+        }
+        if GapRules::new(self.options, self.hints.cleaner_point).is_loss(&gap) {
+            transactions::close_interrupted(self, &mut loaded.producers, gap.start)?;
+        }
+        Ok(())
     }
 
     /// Why a segment cannot follow the previous one. Above the recovery point, a crash may have lost the end of the
@@ -301,28 +350,19 @@ impl LogLoader<'_> {
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
             is_only_copy: !self.options.is_replicated,
             tolerates_gaps: self.is_sole_log(),
+            unsynced_from: self.unsynced_from,
         };
         let segment = &mut segments[slot];
         recovered.bytes_checked += segment.size;
         producers.set_end_offset(segment.base.max(producers.end_offset()));
         unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
         unsynced_indexes.push(segment.base);
-        let found = segment.recover(self.location, &rules, |batch| {
-            let epoch = batch.header.leader_epoch;
-            if epoch < *newest && epoch >= LeaderEpoch(0) {
-                if !rules.continues_at(batch.header.next_offset()) {
-                    return Err(format!("a batch of leader epoch {epoch} follows one of {newest}"));
-                }
-                // This batch was flushed, so the previous batch's epoch is corrupt: the CRC does not cover that field.
-                *newest = epoch;
-            }
-            *newest = epoch.max(*newest);
-            epochs.assign_if_newer(epoch, batch.header.base_offset);
-            Ok(producers.update(&batch.header, Marker::read(batch).as_ref()))
-        })?;
+        let mut replay = StateReplay { loader: self, rules, producers, epochs, newest };
+        let found = segment.recover(self.location, &rules, &mut replay)?;
         recovered.segments_checked += 1;
         recovered.bytes_truncated += found.bytes_truncated;
         loaded.log_end_offset = found.next_offset;
+        loaded.lost_aborts = found.lost_aborts;
         Ok(found.fault)
     }
 
@@ -347,12 +387,16 @@ impl LogLoader<'_> {
         let strays: Vec<Offset> = producers.snapshots().iter().copied().filter(is_stray).collect();
         for offset in strays {
             producers.release_snapshot(offset);
-            let path = self.location.file(offset, Suffix::Snapshot);
-            self.location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+            self.remove_snapshot(offset)?;
         }
         unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
         unsynced_snapshots.retain(|offset| producers.snapshots().contains(offset));
         Ok(())
+    }
+
+    fn remove_snapshot(&self, offset: Offset) -> Result<(), StorageError> {
+        let path = self.location.file(offset, Suffix::Snapshot);
+        self.location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
     }
 
     /// A crash may truncate the log below the start offset that DeleteRecords set. The log then restarts, empty, at

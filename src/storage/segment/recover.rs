@@ -12,9 +12,11 @@ use super::Segment;
 use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
+use crate::fillers::MARKER_BYTES;
 use crate::kept::save_range;
 use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::OffsetIndex;
+use crate::outcomes::restore_marker;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
@@ -36,6 +38,8 @@ pub(crate) struct RecoveryRules {
     pub(crate) is_only_copy: bool,
     /// The log may continue after damage above `synced_to`.
     pub(crate) tolerates_gaps: bool,
+    /// The batches from this offset on are written again.
+    pub(crate) unsynced_from: Offset,
 }
 
 impl RecoveryRules {
@@ -50,21 +54,41 @@ pub(crate) struct RecoveredSegment {
     pub(crate) next_offset: Offset,
     pub(crate) bytes_truncated: u64,
     pub(crate) fault: Option<String>,
+    /// The entries of the old transaction index whose markers would follow the last batch.
+    pub(crate) lost_aborts: Vec<AbortedTransaction>,
 }
 
 /// The state that recovery builds while it scans a segment.
 struct Rebuilt {
     offsets: OffsetIndex,
     times: TimeIndex,
-    aborted: TransactionIndex,
+    aborted: Vec<AbortedTransaction>,
+    /// The entries of the old transaction index. They outlast their markers.
+    old_aborted: Vec<AbortedTransaction>,
+    unsynced: Rewrite,
     marks: IndexMarks,
     /// The position and the lowest allowed offset of the next batch.
     position: u64,
     next_offset: Offset,
 }
 
-/// Called for each valid batch. Rejects it, or returns the transaction that it aborts.
-type Accept<'a> = dyn FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String> + 'a;
+/// Validated batches that are to be written again. They are not read a second time, because the page cache may have
+/// dropped them by then.
+#[derive(Default)]
+struct Rewrite {
+    position: u64,
+    bytes: Vec<u8>,
+}
+
+/// Follows the recovery of a segment.
+pub(crate) trait Replay {
+    /// Rejects a valid batch, or returns the transaction that it aborts.
+    fn accept(&mut self, batch: &BatchRef<'_>) -> Result<Option<AbortedTransaction>, String>;
+    /// The log continues after these unreadable offsets.
+    fn skip(&mut self, lost: Range<Offset>) -> Result<(), StorageError>;
+    /// The end of the segment, or of its transaction index, is about to be removed.
+    fn before_discarding(&mut self) -> Result<(), StorageError>;
+}
 
 /// Corrects a corrupt base offset, which the CRC does not cover. If the next batch (`after`) starts exactly where this
 /// one would end at `expected`, no other offset fits, and compaction never leaves such a batch. For the last batch only
@@ -76,30 +100,60 @@ fn with_expected_base_offset(found: ScannedBatch, expected: Offset, after: Optio
 
 impl Segment {
     /// Validates every batch, rebuilds the indexes, and truncates the file at the first invalid bytes that `rules` do
-    /// not tolerate. `accept` is called for each valid batch; it rejects the batch, or returns the transaction that it
-    /// aborts.
+    /// not tolerate.
     pub(crate) fn recover(
         &mut self,
         location: &LogLocation,
         rules: &RecoveryRules,
-        mut accept: impl FnMut(&BatchRef<'_>) -> Result<Option<AbortedTransaction>, String>,
+        replay: &mut dyn Replay,
     ) -> Result<RecoveredSegment, StorageError> {
-        let transactions = location.file(self.base, Suffix::TransactionIndex);
         self.unseal();
         self.first_timestamp_ms = Cell::new(None);
         let marks = IndexMarks::new(self.base);
         if self.size == 0 && self.has_empty_indexes(location)? {
             // Fast path: there may be thousands of empty partitions.
             self.largest = Cell::new(Some(marks.largest));
-            return Ok(RecoveredSegment { next_offset: self.base, bytes_truncated: 0, fault: None });
+            let lost_aborts = Vec::new();
+            return Ok(RecoveredSegment {
+                next_offset: self.base,
+                bytes_truncated: 0,
+                fault: None,
+                lost_aborts,
+            });
         }
-        location.disk.remove_file(&transactions).map_err(StorageError::io("remove", &transactions))?;
         let (offsets, times) = self.empty_indexes(location)?;
-        let aborted = TransactionIndex::default();
-        let mut rebuilt = Rebuilt { offsets, times, aborted, marks, position: 0, next_offset: self.base };
-        let fault = self.check_all(location, rules, &mut rebuilt, &mut accept)?;
-        let Rebuilt { mut offsets, mut times, aborted, marks, position, next_offset } = rebuilt;
+        let mut rebuilt = Rebuilt {
+            offsets,
+            times,
+            aborted: Vec::new(),
+            old_aborted: self
+                .transactions(location)
+                .map(|index| index.entries().to_vec())
+                .unwrap_or_default(),
+            unsynced: Rewrite::default(),
+            marks,
+            position: 0,
+            next_offset: self.base,
+        };
+        let fault = self.check_all(location, rules, &mut rebuilt, replay)?;
+        self.write_again(location, &mut rebuilt.unsynced)?;
+        let Rebuilt {
+            mut offsets, mut times, aborted, mut old_aborted, marks, position, next_offset, ..
+        } = rebuilt;
+        old_aborted.retain(|entry| entry.last_offset >= next_offset);
+        if fault.is_some() || !old_aborted.is_empty() {
+            replay.before_discarding()?;
+        }
         marks.close(location, &mut offsets, &mut times)?;
+        debug_assert!(
+            offsets
+                .last()
+                .ok()
+                .flatten()
+                .is_none_or(|last| last.position < position && last.offset < next_offset),
+            "the rebuilt index points beyond the last batch"
+        );
+        self.transactions = OnceCell::from(self.replace_transaction_index(location, aborted)?);
         let bytes_truncated = self.size - position;
         if bytes_truncated > 0 {
             self.size = position;
@@ -108,8 +162,69 @@ impl Segment {
         }
         self.largest = Cell::new(Some(marks.largest));
         (self.offset_index, self.time_index) = (OnceCell::from(offsets), OnceCell::from(times));
-        self.transactions = OnceCell::from(aborted);
-        Ok(RecoveredSegment { next_offset, bytes_truncated, fault })
+        Ok(RecoveredSegment { next_offset, bytes_truncated, fault, lost_aborts: old_aborted })
+    }
+
+    fn replace_transaction_index(
+        &self,
+        location: &LogLocation,
+        entries: Vec<AbortedTransaction>,
+    ) -> Result<TransactionIndex, StorageError> {
+        let path = location.file(self.base, Suffix::TransactionIndex);
+        TransactionIndex::replace(location, self.base, entries).map_err(StorageError::io("write", &path))
+    }
+
+    /// Writes the collected batches, which makes their pages dirty, so that the next sync writes them.
+    fn write_again(&self, location: &LogLocation, unsynced: &mut Rewrite) -> Result<(), StorageError> {
+        if unsynced.bytes.is_empty() {
+            return Ok(());
+        }
+        let (file, path) = (self.log_file(location)?, location.file(self.base, Suffix::Log));
+        let written = file.write_at(&mut [IoSlice::new(&unsynced.bytes)], unsynced.position);
+        written.map_err(StorageError::io("write", &path))?;
+        unsynced.bytes.clear();
+        // Only retention of batches without timestamps depends on it, and only the file's owner may set it.
+        drop(file.set_modified_ms(self.modified_ms));
+        Ok(())
+    }
+
+    /// Adds a validated batch to those that are written again.
+    fn collect_unsynced(
+        &self,
+        location: &LogLocation,
+        unsynced: &mut Rewrite,
+        batch: &ScannedBatch,
+        bytes: &[u8],
+    ) -> Result<(), StorageError> {
+        if unsynced.bytes.len() >= SCAN_WINDOW
+            || unsynced.position + unsynced.bytes.len() as u64 != batch.position
+        {
+            self.write_again(location, unsynced)?;
+            unsynced.position = batch.position;
+        }
+        // The base offset may have been corrected.
+        let base_offset = batch.base_offset.0.to_be_bytes();
+        unsynced.bytes.extend_from_slice(&base_offset);
+        unsynced.bytes.extend_from_slice(&bytes[base_offset.len()..]);
+        Ok(())
+    }
+
+    /// Restores the batch at `position`, if it is a damaged marker with the offset `expected` that its CRC identifies.
+    fn restore_marker_at(
+        &self,
+        location: &LogLocation,
+        position: u64,
+        expected: Offset,
+    ) -> Result<bool, StorageError> {
+        let (file, path) = (self.log_file(location)?, location.file(self.base, Suffix::Log));
+        let mut found = [0; MARKER_BYTES];
+        let filled = file.read_at(&mut found, position).map_err(|error| self.read_error(location, error))?;
+        let is_candidate = filled == MARKER_BYTES && found.starts_with(&expected.0.to_be_bytes());
+        let restored = is_candidate.then(|| restore_marker(&found)).flatten();
+        let Some(marker) = restored.filter(|marker| *marker != found) else { return Ok(false) };
+        file.write_at(&mut [IoSlice::new(&marker)], position).map_err(StorageError::io("write", &path))?;
+        tracing::warn!(file = %path.display(), position, "a damaged transaction marker is restored from its CRC");
+        Ok(true)
     }
 
     /// Whether all index files are empty. A killed broker leaves preallocated space, and a truncated log leaves stale
@@ -131,13 +246,16 @@ impl Segment {
         location: &LogLocation,
         rules: &RecoveryRules,
         rebuilt: &mut Rebuilt,
-        accept: &mut Accept<'_>,
+        replay: &mut dyn Replay,
     ) -> Result<Option<String>, StorageError> {
-        while let Some(why) = self.check_batches(location, rules, rebuilt, accept)? {
+        while let Some(why) = self.check_batches(location, rules, rebuilt, replay)? {
             if !rules.is_only_copy {
                 return Ok(Some(why));
             }
             let (bad, expected) = (rebuilt.position, rebuilt.next_offset);
+            if self.restore_marker_at(location, bad, expected)? {
+                continue;
+            }
             let intact = self.next_intact_batch(location, bad, expected)?;
             let resume = intact.or(rules.end.map(|end| (self.size, end)));
             let is_tolerated = match resume {
@@ -155,7 +273,12 @@ impl Segment {
             };
             let damage = Damage::new(DamageKind::Corrupt, &location.dir, expected..offset, why);
             tracing::error!("{}", damage.in_file(location.file(self.base, Suffix::Log)).at(bad));
-            (rebuilt.position, rebuilt.next_offset) = (position, offset.max(expected));
+            replay.skip(expected..offset)?;
+            let lost =
+                rebuilt.old_aborted.iter().filter(|entry| (expected..offset).contains(&entry.last_offset));
+            rebuilt.aborted.extend(lost);
+            rebuilt.position = position;
+            rebuilt.next_offset = offset.max(expected);
         }
         Ok(None)
     }
@@ -206,7 +329,7 @@ impl Segment {
         location: &LogLocation,
         rules: &RecoveryRules,
         rebuilt: &mut Rebuilt,
-        accept: &mut Accept<'_>,
+        replay: &mut dyn Replay,
     ) -> Result<Option<String>, StorageError> {
         let read = |error| self.read_error(location, error);
         // Most logs are small, and zeroing a large buffer would cost more than reading them.
@@ -227,13 +350,17 @@ impl Segment {
             }
             let bytes = scanner.bytes(&scanned).map_err(read)?;
             let accepted = scanned.check_crc(bytes).and_then(|()| match scanned.header {
-                Some(header) => accept(&BatchRef { header, bytes }),
+                Some(header) => replay.accept(&BatchRef { header, bytes }),
                 None => Ok(None),
             });
             match accepted {
-                Ok(aborted) => self.index_batch(location, rebuilt, (&scanned, found.base_offset), aborted)?,
+                Ok(aborted) => rebuilt.aborted.extend(aborted),
                 Err(why) => return Ok(Some(why)),
             }
+            if scanned.last_offset >= rules.unsynced_from {
+                self.collect_unsynced(location, &mut rebuilt.unsynced, &scanned, bytes)?;
+            }
+            self.index_batch(location, rebuilt, &scanned, found.base_offset)?;
         }
     }
 
@@ -242,14 +369,10 @@ impl Segment {
         &self,
         location: &LogLocation,
         rebuilt: &mut Rebuilt,
-        (batch, written): (&ScannedBatch, Offset),
-        aborted: Option<AbortedTransaction>,
+        batch: &ScannedBatch,
+        written: Offset,
     ) -> Result<(), StorageError> {
         let path = || location.file(self.base, Suffix::Log);
-        if let Some(aborted) = aborted {
-            let pushed = rebuilt.aborted.push(location, self.base, aborted);
-            pushed.map_err(StorageError::io("write transaction index of", &path()))?;
-        }
         if batch.base_offset != written {
             let (is, due) = (written, batch.base_offset);
             tracing::warn!(file = %path().display(), position = batch.position, %is, %due, "the base offset is corrected");

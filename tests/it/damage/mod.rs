@@ -7,7 +7,9 @@
 mod cases;
 mod commands;
 mod faults;
+mod first_segments;
 mod fixture;
 mod following;
 mod losses;
+mod markers;
 mod matrix;

@@ -2,6 +2,7 @@
 
 mod basics;
 mod directories;
+mod failed_syncs;
 pub mod hostile;
 mod kafka_directories;
 mod lifetime;

@@ -1,40 +1,54 @@
 //! Edits `.log` files: invalid bytes are moved to a `.kept` file, and intact batches are retained.
 
 use std::io::{self, IoSlice};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
 use klamm_storage::disk::{Access, Disk, DiskFile, replace_file};
-use klamm_storage::fillers::fillers;
 use klamm_storage::kept::{copy, save_range, suffixed};
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::Offset;
 
 use super::RepairAction;
+use super::transactions::Replacements;
 use crate::verify::finding::{Finding, Remedy};
 
 /// The position of the leader epoch in a batch.
 const LEADER_EPOCH_AT: u64 = 12;
 
-/// Bytes to remove, and the offsets of the empty batch that replaces them.
-#[derive(Debug, Clone, Copy)]
-struct Hole {
-    start: u64,
-    end: u64,
-    first: Offset,
-    last: Offset,
+/// Bytes to remove, and the offsets of the batches that replace them.
+#[derive(Debug, Clone)]
+pub(super) struct Hole {
+    pub(super) bytes: Range<u64>,
+    pub(super) offsets: Range<Offset>,
 }
 
-/// Repairs one `.log`. `epochs` come from the log's leader epoch checkpoint.
-pub(super) fn repair_log(
+impl Hole {
+    /// The hole that a finding's remedy makes. That of a truncation has no offsets, and starts at the first lost one.
+    pub(super) fn of(disk: &dyn Disk, finding: &Finding) -> io::Result<Option<Self>> {
+        let Some(position) = finding.position else { return Ok(None) };
+        Ok(match finding.remedy {
+            Remedy::RemoveRange { end, first, last } => {
+                Some(Self { bytes: position..end, offsets: first..last.next() })
+            }
+            Remedy::Truncate => {
+                let (stat, first) = (disk.stat(&finding.file)?, finding.offset.unwrap_or_default());
+                stat.map(|stat| Self { bytes: position..stat.len, offsets: first..first })
+            }
+            _ => None,
+        })
+    }
+}
+
+/// Corrects the fields of one `.log` that no CRC covers.
+pub(super) fn correct_fields(
     disk: &dyn Disk,
     path: &Path,
     findings: &[&Finding],
-    epochs: &[(LeaderEpoch, Offset)],
 ) -> io::Result<Vec<RepairAction>> {
     let file = disk.open(path, Access::Write)?;
     let mut done = Vec::new();
-    let mut holes = Vec::new();
     for finding in findings {
         let Some(position) = finding.position else { continue };
         match finding.remedy {
@@ -52,38 +66,43 @@ pub(super) fn repair_log(
                     format!("position {position}: leader epoch set to {epoch}"),
                 ));
             }
-            Remedy::RemoveRange { end, first, last } => {
-                holes.push(Hole { start: position, end, first, last });
-            }
-            Remedy::Truncate => {
-                let (first, last) = (Offset::ZERO, Offset::UNKNOWN);
-                holes.push(Hole { start: position, end: file.len()?, first, last });
-            }
             _ => {}
         }
     }
     if !done.is_empty() {
         file.sync()?;
     }
-    holes.sort_by_key(|hole| hole.start);
-    for hole in &holes {
-        let kept = save_range(disk, &*file, path, hole.start..hole.end)?;
-        let count = hole.end - hole.start;
-        let filler_note = if hole.last < hole.first {
-            String::new()
+    Ok(done)
+}
+
+/// Moves the bytes of `holes` from one `.log` to `.kept` files, and fills their offsets.
+pub(super) fn replace_holes(
+    disk: &dyn Disk,
+    path: &Path,
+    mut holes: Vec<Hole>,
+    replacements: &Replacements,
+) -> io::Result<Vec<RepairAction>> {
+    let file = disk.open(path, Access::Write)?;
+    let mut done = Vec::new();
+    holes.sort_by_key(|hole| hole.bytes.start);
+    for Hole { bytes, offsets } in &holes {
+        let kept = save_range(disk, &*file, path, bytes.clone())?;
+        let filler_note = if replacements.has_empty_batch(offsets) {
+            format!("; an empty batch holds offsets {} to {}", offsets.start, offsets.end + -1)
         } else {
-            format!("; an empty batch holds offsets {} to {}", hole.first, hole.last)
+            String::new()
         };
-        let what = format!("position {}: {count} bytes moved to {}{filler_note}", hole.start, kept.display());
+        let (position, count) = (bytes.start, bytes.end - bytes.start);
+        let what = format!("position {position}: {count} bytes moved to {}{filler_note}", kept.display());
         done.push(RepairAction::new(path, what));
     }
     match holes.as_slice() {
         [] => {}
-        [tail] if tail.last < tail.first && tail.end >= file.len()? => {
-            file.set_len(tail.start)?;
+        [tail] if tail.offsets.is_empty() && tail.bytes.end >= file.len()? => {
+            file.set_len(tail.bytes.start)?;
             file.sync()?;
         }
-        _ => rewrite(disk, &file, path, &holes, epochs)?,
+        _ => rewrite(disk, &file, path, &holes, replacements)?,
     }
     Ok(done)
 }
@@ -95,18 +114,17 @@ fn rewrite(
     file: &Arc<dyn DiskFile>,
     path: &Path,
     holes: &[Hole],
-    epochs: &[(LeaderEpoch, Offset)],
+    replacements: &Replacements,
 ) -> io::Result<()> {
     let fresh_path = suffixed(path, ".tmp");
     let fresh = disk.open(&fresh_path, Access::Replace)?;
     let (mut from, mut to) = (0, 0);
     for hole in holes {
-        to = copy(&**file, from..hole.start, &*fresh, to)?;
-        for batch in fillers(hole.first, hole.last, epochs) {
-            fresh.write_at(&mut [IoSlice::new(&batch)], to)?;
-            to += batch.len() as u64;
-        }
-        from = hole.end;
+        to = copy(&**file, from..hole.bytes.start, &*fresh, to)?;
+        let batches = replacements.batches(&hole.offsets);
+        fresh.write_at(&mut [IoSlice::new(&batches)], to)?;
+        to += batches.len() as u64;
+        from = hole.bytes.end;
     }
     copy(&**file, from..file.len()?, &*fresh, to)?;
     fresh.sync()?;
@@ -115,19 +133,20 @@ fn rewrite(
     sync_dir(disk, path)
 }
 
-/// Creates a segment of empty batches for the lost offsets `first` to `last`, unless a non-empty file has that name.
+/// Creates a segment for lost offsets, unless a non-empty file has that name.
 pub(super) fn fill(
     disk: &dyn Disk,
     dir: &Path,
-    (first, last): (Offset, Offset),
-    epochs: &[(LeaderEpoch, Offset)],
+    offsets: &Range<Offset>,
+    replacements: &Replacements,
 ) -> io::Result<Option<RepairAction>> {
+    let (first, last) = (offsets.start, offsets.end + -1);
     let path = dir.join(file_name(first, Suffix::Log));
     if disk.stat(&path)?.is_some_and(|stat| stat.len > 0) {
         return Ok(None);
     }
     remove_indexes(disk, &path)?;
-    replace_file(disk, &path, &fillers(first, last, epochs).concat())?;
+    replace_file(disk, &path, &replacements.batches(offsets))?;
     Ok(Some(RepairAction::new(
         path,
         format!("offsets {first} to {last} are lost; an empty batch holds them"),

@@ -8,20 +8,25 @@
 //! Offsets that an unreplicated partition has lost between segments or at either end also get empty batches. This
 //! accepts the loss, and the offsets are not reused.
 //!
+//! A transaction whose marker may be among the lost offsets gets a new one. Unless its outcome is proven, it is aborted
+//! and reported.
+//!
 //! Not repaired are intact batches that overlap their neighbors (recovery would truncate them), offsets lost by one of
 //! several replicas, and gaps in the metadata log that no snapshot covers. A corrupt snapshot, `meta.properties` or
 //! `quorum-state` is repaired if another file has the same information; otherwise the finding advises the operator.
 
 mod edits;
+mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE,
-    render_offsets, render_partition_metadata,
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, render_offsets,
+    render_partition_metadata,
 };
 use klamm_storage::disk::{Disk, read_small, replace_file};
 use klamm_storage::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
@@ -30,10 +35,12 @@ use klamm_storage::{
 };
 use klamm_types::{Offset, TopicPartition};
 
+use self::edits::Hole;
+use self::transactions::{Holes, Replacements};
+use super::context::State;
 use super::finding::{Finding, Remedy};
 use super::info::{DirectoryInfo, KnownMetadata};
 use super::log::LogOutcome;
-use super::text;
 
 /// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,6 +55,14 @@ impl RepairAction {
     }
 }
 
+/// The result of repairing one partition.
+#[derive(Debug, Default)]
+pub struct PartitionRepair {
+    pub done: Vec<RepairAction>,
+    /// The transactions that were aborted although they may have been committed.
+    pub undecided: Vec<Finding>,
+}
+
 /// Repairs one partition as far as its findings allow. The directory must be named like a partition.
 pub fn repair_partition(
     disk: &Arc<dyn Disk>,
@@ -56,28 +71,44 @@ pub fn repair_partition(
     log: &LogOutcome,
     info: Option<&DirectoryInfo>,
     now_ms: i64,
-) -> Result<Vec<RepairAction>, StorageError> {
+) -> Result<PartitionRepair, StorageError> {
     let Some(PartitionDir { partition, .. }) = PartitionDir::parse(dir) else {
-        return Ok(Vec::new());
+        return Ok(PartitionRepair::default());
     };
     if findings.iter().any(|finding| finding.remedy.blocks_repair()) || log.is_unrepairable() {
-        return Ok(Vec::new());
+        return Ok(PartitionRepair::default());
     }
-    let done = repair_files(&**disk, dir, findings);
-    let mut done = done.map_err(StorageError::io("repair", dir))?;
+    let repaired = repair_files(&**disk, log, findings);
+    let PartitionRepair { mut done, undecided } = repaired.map_err(StorageError::io("repair", dir))?;
+    let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
+        offsets(info?).as_ref()?.get(&partition).copied()
+    };
+    let first_base = log.first_base.unwrap_or(log.start);
     let hints = OpenHints {
         clean: false,
         recovery_point: Offset::ZERO,
-        log_start_offset: (log.start > log.first_base.unwrap_or(log.start)).then_some(log.start),
-        high_watermark: info.and_then(|info| info.high_watermarks.as_ref()?.get(&partition).copied()),
-        cleaner_point: info.and_then(|info| info.cleaned.as_ref()?.get(&partition).copied()),
+        log_start_offset: Some(log.start)
+            .filter(|start| *start > first_base)
+            .or(listed(|info| &info.log_starts).filter(|start| *start <= first_base)),
+        high_watermark: listed(|info| &info.high_watermarks),
+        cleaner_point: listed(|info| &info.cleaned),
         topic_id: None,
     };
+    let is_clean = info.is_none_or(|info| info.state() == State::Clean);
+    let unsynced_from =
+        if is_clean { Offset(i64::MAX) } else { listed(|info| &info.recovery_points).unwrap_or_default() };
     // Expiring producers is left to a running broker. `compact` makes recovery accept gaps between segments, because
     // the batches after a gap are intact.
-    let options = LogOptions { producer_id_expiration_ms: i64::MAX, compact: true, ..LogOptions::default() };
+    let options = LogOptions {
+        producer_id_expiration_ms: i64::MAX,
+        compact: true,
+        owns_transactions: log.is_only_copy
+            && disk.stat(&dir.with_file_name(MARKER_FILE)).is_ok_and(|it| it.is_none()),
+        ..LogOptions::default()
+    };
     let context = LogDirContext::new(Arc::clone(disk));
-    let (mut opened, recovered) = Log::open(&context, dir, partition, options, hints, now_ms)?;
+    let (mut opened, recovered) =
+        Log::open_unsynced_from(&context, dir, partition, options, hints, unsynced_from, now_ms)?;
     opened.close_clean()?;
     let what = format!(
         "recovered up to offset {}: {} segments checked, their indexes rebuilt",
@@ -91,33 +122,46 @@ pub fn repair_partition(
             format!("{} bytes removed from the end: {fault}", recovered.bytes_truncated),
         ));
     }
-    Ok(done)
+    Ok(PartitionRepair { done, undecided })
 }
 
 /// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
-fn repair_files(disk: &dyn Disk, dir: &Path, findings: &[&Finding]) -> io::Result<Vec<RepairAction>> {
-    let (gaps, findings): (Vec<&Finding>, Vec<&Finding>) =
-        findings.iter().partition(|finding| matches!(finding.remedy, Remedy::Fill { .. }));
-    let epochs = read_small(disk, &dir.join(LEADER_EPOCH_FILE))?.unwrap_or_default();
-    let epochs = text::epochs(&epochs).value.unwrap_or_default();
+fn repair_files(disk: &dyn Disk, log: &LogOutcome, all: &[&Finding]) -> io::Result<PartitionRepair> {
+    let (mut gaps, mut findings) = (Vec::new(), Vec::new());
+    for finding in all {
+        match finding.remedy {
+            Remedy::Fill { first, last } => gaps.push(first..last.next()),
+            _ => findings.push(*finding),
+        }
+    }
+    let is_of_log = |finding: &Finding| finding.file.extension().is_some_and(|extension| extension == "log");
     let mut logs: BTreeMap<&Path, Vec<&Finding>> = BTreeMap::new();
     for finding in &findings {
-        let is_log = finding.file.extension().is_some_and(|extension| extension == "log");
-        if is_log && finding.position.is_some() && finding.remedy.is_repairable() {
+        if is_of_log(finding) && finding.position.is_some() && finding.remedy.is_repairable() {
             logs.entry(&finding.file).or_default().push(finding);
         }
     }
-    let mut done = Vec::new();
+    let (mut repair, mut holes) = (PartitionRepair::default(), Holes::new());
     for (path, findings) in logs {
-        done.extend(edits::repair_log(disk, path, &findings, &epochs)?);
-    }
-    done.extend(replace_small_files(disk, &findings)?);
-    for gap in gaps {
-        if let Remedy::Fill { first, last } = gap.remedy {
-            done.extend(edits::fill(disk, dir, (first, last), &epochs)?);
+        repair.done.extend(edits::correct_fields(disk, path, &findings)?);
+        for finding in findings {
+            if let Some(hole) = Hole::of(disk, finding)? {
+                holes.entry(path.to_owned()).or_default().push(hole);
+            }
         }
     }
-    Ok(done)
+    // What only has a segment's name cannot be read. The other files may be evidence of outcomes.
+    let (of_logs, others): (Vec<&Finding>, Vec<&Finding>) = findings.iter().partition(|it| is_of_log(it));
+    repair.done.extend(replace_small_files(disk, &of_logs)?);
+    let replacements = Replacements::plan(disk, log, &mut holes, &gaps, &mut repair)?;
+    for (path, holes) in holes {
+        repair.done.extend(edits::replace_holes(disk, &path, holes, &replacements)?);
+    }
+    repair.done.extend(replace_small_files(disk, &others)?);
+    for gap in &gaps {
+        repair.done.extend(edits::fill(disk, &log.dir, gap, &replacements)?);
+    }
+    Ok(repair)
 }
 
 /// Repairs `meta.properties` and `bootstrap.checkpoint`.
@@ -207,7 +251,9 @@ pub fn repair_checkpoints(
         }
         let first_base = log.first_base.unwrap_or(Offset::ZERO);
         let by_epochs = log.first_epoch_start.filter(|_| was_clean && old.is_some());
-        by_epochs.or(old).filter(|start| *start > first_base && *start <= log.end)
+        // A start before the first segment shows that segments are lost.
+        let is_lost = |start: &Offset| *start < first_base && old == Some(*start);
+        by_epochs.or(old).filter(|start| is_lost(start) || (*start > first_base && *start <= log.end))
     };
     let cleaned =
         |_: &TopicPartition, log: &LogOutcome, old: Option<Offset>| old.filter(|old| *old <= log.end);

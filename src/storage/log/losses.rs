@@ -1,0 +1,54 @@
+//! Lost segments that startup found. The files that show the loss are preserved until the segments are restored, a
+//! repair accepts the loss, or the log no longer includes their offsets.
+
+use klamm_types::Offset;
+
+use super::Log;
+use crate::error::StorageError;
+use crate::recovery::{LostStart, remove_indexes};
+
+impl Log {
+    /// The entry for `log-start-offset-checkpoint`: set if the log starts after its first segment's base offset, or if
+    /// a crash could leave earlier segments or leader epochs.
+    pub(crate) fn start_to_checkpoint(&self) -> Option<Offset> {
+        if let Some(lost) = self.losses.as_ref().and_then(|losses| losses.start.as_ref()) {
+            // The offset of the first remaining segment would pass the loss off as a deletion.
+            return lost.checkpointed;
+        }
+        let start = self.log_start_offset;
+        let is_needed = start > self.first_segment_base_offset()
+            || self.has_unsynced_dir_changes()
+            || self.has_unstored_epochs;
+        (is_needed && start > Offset::ZERO).then_some(start)
+    }
+
+    /// The offsets before `start` are deleted, so they are no longer lost.
+    pub(super) fn trim_lost_start(&mut self, start: Offset) {
+        let Some(losses) = &mut self.losses else { return };
+        if losses.start.take_if(|lost| lost.offset < start).is_some() {
+            self.has_unstored_epochs |= self.epochs.truncate_from_start(start);
+            let rest = LostStart { offset: start, checkpointed: Some(start) };
+            losses.start = (start < self.log_start_offset).then_some(rest);
+        }
+    }
+
+    /// Removes the indexes of missing segments before the first one, once their offsets have left the log.
+    pub(super) fn remove_obsolete_orphans(&mut self) -> Result<(), StorageError> {
+        let has_lost_start = self.losses.as_ref().is_some_and(|losses| losses.start.is_some());
+        let first = self.first_segment_base_offset();
+        self.remove_orphans(|base| base < first && !has_lost_start)
+    }
+
+    /// Removes the indexes of the missing segments whose base offsets satisfy `is_obsolete`.
+    pub(super) fn remove_orphans(
+        &mut self,
+        is_obsolete: impl Fn(Offset) -> bool,
+    ) -> Result<(), StorageError> {
+        let Some(losses) = &mut self.losses else { return Ok(()) };
+        for base in losses.orphans.extract_if(.., |base| is_obsolete(*base)) {
+            remove_indexes(&self.location, base)?;
+            self.dir_changes += 1;
+        }
+        Ok(())
+    }
+}
