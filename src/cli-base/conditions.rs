@@ -1,102 +1,181 @@
 //! `--where`: filters records by conditions, and counts the records that cannot be evaluated.
 
-use klamm_query::{Query, QueryError};
+use std::sync::Once;
+
+use klamm_query::{Outcome, Query, QueryError};
 use klamm_record::RecordRef;
 
 use crate::exit::usage;
 use crate::output::{Output, warn_directly};
 use crate::schemas::Decoded;
 
+/// Some commands compile their conditions twice: to check their flags, and to run.
+static ASSIGNMENT_WARNING: Once = Once::new();
+
 /// Conditions that must all match.
 #[derive(Debug, Default, Clone)]
 pub struct Conditions {
     queries: Vec<Query>,
-    /// Records whose value was not JSON.
-    pub not_json: u64,
-    has_reported: bool,
+    /// Since the last report.
+    pub skipped: Skipped,
+    has_reported_not_json: bool,
+    has_reported_failures: bool,
     has_warned_of_types: bool,
+}
+
+/// The records that the conditions could not decide.
+#[derive(Debug, Default, Clone, PartialEq, Eq)]
+pub struct Skipped {
+    not_json: u64,
+    failed: u64,
+    /// Its place and its error.
+    first_failure: Option<String>,
+}
+
+impl Skipped {
+    pub fn add(&mut self, later: Self) {
+        self.not_json += later.not_json;
+        self.failed += later.failed;
+        self.first_failure = self.first_failure.take().or(later.first_failure);
+    }
 }
 
 impl Conditions {
     pub fn compile(texts: &[String]) -> anyhow::Result<Self> {
-        let compile =
-            |text: &String| Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")));
-        Ok(Self { queries: texts.iter().map(compile).collect::<Result<_, _>>()?, ..Self::default() })
+        let mut queries = Vec::new();
+        for text in texts {
+            let query = Query::compile(text).map_err(|why| usage(format!("'--where {text}': {why}")))?;
+            if query.tests_assignment() {
+                ASSIGNMENT_WARNING.call_once(|| {
+                    warn_directly(format_args!(
+                        "'--where {text}': '=' assigns, which is always true; '==' compares"
+                    ));
+                });
+            }
+            queries.push(query);
+        }
+        Ok(Self { queries, ..Self::default() })
     }
 
     pub fn is_empty(&self) -> bool {
         self.queries.is_empty()
     }
 
-    /// Whether all conditions match. A value that is not JSON does not match, and is counted.
+    /// [`Self::holds_in`] for a record whose partition is not known.
     pub fn holds(
         &mut self,
         topic: &str,
         decoded: &Decoded,
         record: &RecordRef<'_>,
     ) -> Result<bool, QueryError> {
-        let (printed, with_numbers) = (decoded.over(record), decoded.with_numbers(record));
+        self.holds_in(topic, None, decoded, record)
+    }
+
+    /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
+    /// counted.
+    pub fn holds_in(
+        &mut self,
+        topic: &str,
+        partition: Option<i32>,
+        decoded: &Decoded,
+        record: &RecordRef<'_>,
+    ) -> Result<bool, QueryError> {
+        let printed = decoded.over(record);
+        let with_numbers = decoded.with_numbers(record);
         for query in &self.queries {
-            let holds = match &with_numbers {
-                Some(numbers) => {
-                    holds_in_either(query, topic, [numbers, &printed], &mut self.has_warned_of_types)
-                }
+            let outcome = match &with_numbers {
+                Some(numbers) => test_either(query, topic, numbers, &printed, &mut self.has_warned_of_types),
                 None => query.test(topic, &printed),
             };
-            match holds {
-                Ok(true) => {}
-                Err(QueryError::NotJson) => {
-                    self.not_json += 1;
-                    return Ok(false);
+            match outcome {
+                Ok(Outcome::Selected) => continue,
+                Ok(Outcome::Rejected) => {}
+                Ok(Outcome::Failed) => {
+                    self.skipped.failed += 1;
+                    let tested = with_numbers.as_ref().unwrap_or(&printed);
+                    self.skipped
+                        .first_failure
+                        .get_or_insert_with(|| failure(query, topic, partition, tested));
                 }
-                other => return other,
+                Err(QueryError::NotJson) => self.skipped.not_json += 1,
+                Err(error) => return Err(error),
             }
+            return Ok(false);
         }
         Ok(true)
     }
 
-    /// Warns about the non-JSON values seen since the last report.
+    /// Warns about the records skipped since the last report.
     pub fn report(&mut self, output: &mut Output) {
-        let more = if self.has_reported { " more" } else { "" };
-        let left_out = match std::mem::take(&mut self.not_json) {
+        self.report_not_json(output);
+        self.report_failures(output);
+    }
+
+    /// Warns only the first time for each reason, for commands that follow a topic indefinitely.
+    pub fn report_early(&mut self, output: &mut Output) {
+        if !self.has_reported_not_json {
+            self.report_not_json(output);
+        }
+        if !self.has_reported_failures {
+            self.report_failures(output);
+        }
+    }
+
+    fn report_not_json(&mut self, output: &mut Output) {
+        let more = if self.has_reported_not_json { " more" } else { "" };
+        let left_out = match std::mem::take(&mut self.skipped.not_json) {
             0 => return,
             1 => format!("1{more} record whose value is"),
             count => format!("{count}{more} records whose values are"),
         };
-        self.has_reported = true;
+        self.has_reported_not_json = true;
         output.warn(format_args!(
             "'--where' skipped {left_out} not JSON; '--schemas' decodes Avro and Protobuf"
         ));
     }
 
-    /// Warns only the first time, for commands that follow a topic indefinitely.
-    pub fn report_early(&mut self, output: &mut Output) {
-        if !self.has_reported {
-            self.report(output);
-        }
+    fn report_failures(&mut self, output: &mut Output) {
+        let Some(first) = self.skipped.first_failure.take() else { return };
+        let more = if self.has_reported_failures { " more" } else { "" };
+        let left_out = match std::mem::take(&mut self.skipped.failed) {
+            1 => format!("1{more} record on which a condition failed,"),
+            count => format!("{count}{more} records on which a condition failed, first"),
+        };
+        self.has_reported_failures = true;
+        output.warn(format_args!(
+            "'--where' skipped {left_out} at {first}; if such records are expected, write '(CONDITION)?'"
+        ));
     }
 }
 
+#[cold]
+fn failure(query: &Query, topic: &str, partition: Option<i32>, record: &RecordRef<'_>) -> String {
+    let of = partition.map(|partition| format!(" of {topic}-{partition}")).unwrap_or_default();
+    format!("offset {}{of}: {}", record.offset, query.failure(topic, record).unwrap_or_default())
+}
+
 /// Tests a record with its decimals as numbers, or as it is printed if only that has the types that `query` expects.
-fn holds_in_either(
+fn test_either(
     query: &Query,
     topic: &str,
-    [with_numbers, printed]: [&RecordRef<'_>; 2],
+    with_numbers: &RecordRef<'_>,
+    printed: &RecordRef<'_>,
     has_warned: &mut bool,
-) -> Result<bool, QueryError> {
+) -> Result<Outcome, QueryError> {
     let first = query.judge(topic, with_numbers)?;
     if first.has_expected_types {
-        return Ok(first.holds);
+        return Ok(first.outcome);
     }
     let second = query.judge(topic, printed)?;
     if second.has_expected_types {
-        return Ok(second.holds);
+        return Ok(second.outcome);
     }
-    if first.holds != second.holds && !std::mem::replace(has_warned, true) {
+    let differs = (first.outcome == Outcome::Selected) != (second.outcome == Outcome::Selected);
+    if differs && !std::mem::replace(has_warned, true) {
         warn_directly(
             "'--where' may miss records: a condition expects other types than a record has, whether its decimals are \
              numbers or as printed; give each test its own '--where'",
         );
     }
-    Ok(first.holds)
+    Ok(first.outcome)
 }

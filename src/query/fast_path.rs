@@ -273,6 +273,8 @@ mod tests {
         "L // R",
         "L + R",
         "[L, R]",
+        "L, R",
+        "L / R",
         "try L catch R",
         "if L then R end",
         "if L then R else 0 end",

@@ -3,7 +3,10 @@
 mod fast_path;
 pub mod json;
 mod limits;
+mod mistakes;
 mod numbers;
+mod operators;
+mod patterns;
 mod syntax;
 
 use std::cell::Cell;
@@ -15,9 +18,8 @@ use jaq_core::data::HasLut;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
 use jaq_core::native::{self, Fun};
-use jaq_core::ops::Cmp;
 use jaq_core::{Compiler, Ctx, Cv, DataT, Filter, Lut, Native, ValXs, Vars, unwrap_valr};
-use jaq_json::{Map, Val, read};
+use jaq_json::{Map, Val, ValR, read};
 use klamm_record::RecordRef;
 pub use limits::DEPTH_MAX;
 use limits::{Budget, is_deeper, on_large_stack, within_budget};
@@ -25,8 +27,13 @@ use limits::{Budget, is_deeper, on_large_stack, within_budget};
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
 
-/// `fromjson` parses text from within a record, so it has the limits of a record.
-const CHECKED_FROMJSON: &str = "def fromjson: _check_depth | _fromjson;";
+const DEFINITIONS: &str = include_str!("definitions.jq");
+
+/// jaq's functions that would end the process.
+const HALTING: [&str; 2] = ["halt", "halt_error"];
+
+/// An error can quote a whole record. A longer message than twice this keeps only its two ends.
+const MESSAGE_END_CHARACTERS: usize = 80;
 
 /// The name under which the rewritten query is defined.
 const REWRITTEN: &str = "_query";
@@ -100,48 +107,70 @@ fn check_depth<'a>((context, value): Cv<'a, Limited>) -> ValXs<'a, Val> {
     native::bome(Ok(value))
 }
 
-const COMPARISONS: [Cmp; 6] = [Cmp::Lt, Cmp::Le, Cmp::Gt, Cmp::Ge, Cmp::Eq, Cmp::Ne];
-
-/// jaq takes plain function pointers, so the operator is a constant.
-fn comparison<const INDEX: usize>() -> Fun<Limited> {
-    let run = Native::<Limited>::new(|(mut context, _)| {
-        let (right, left) = (context.pop_var(), context.pop_var());
-        if let (Val::Num(_), Val::TStr(_) | Val::Obj(_)) | (Val::TStr(_) | Val::Obj(_), Val::Num(_)) =
-            (&left, &right)
-        {
-            context.data().mixes_types.set(true);
-        }
-        native::bome(Ok(numbers::compare_values(&left, COMPARISONS[INDEX], &right).into()))
-    });
-    (syntax::comparison_function(COMPARISONS[INDEX]), native::v(2), run)
+fn functions() -> impl Iterator<Item = Fun<Limited>> {
+    let mut own: Vec<Fun<Limited>> = vec![
+        ("_check_depth", native::v(0), Native::<Limited>::new(check_depth)),
+        ("_number", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(&text)))),
+    ];
+    own.extend(operators::functions());
+    own.extend(patterns::functions());
+    let hidden: Vec<&str> = own.iter().map(|(name, ..)| *name).chain(HALTING).collect();
+    let of_jaq = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
+    of_jaq.filter(move |(name, ..)| !hidden.contains(name)).chain(own)
 }
 
-fn functions() -> impl Iterator<Item = Fun<Limited>> {
-    let json = jaq_json::funs::<Limited>()
-        .map(|(name, arguments, run)| (if name == "fromjson" { "_fromjson" } else { name }, arguments, run));
-    let check: Fun<Limited> = ("_check_depth", native::v(0), Native::<Limited>::new(check_depth));
-    let comparisons = [
-        comparison::<0>,
-        comparison::<1>,
-        comparison::<2>,
-        comparison::<3>,
-        comparison::<4>,
-        comparison::<5>,
-    ];
-    jaq_core::funs().chain(jaq_std::funs()).chain(json).chain([check]).chain(comparisons.map(|make| make()))
+fn definitions() -> Vec<Def<&'static str>> {
+    let of_jaq = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
+    let own = load::parse(DEFINITIONS, |parser| parser.defs()).into_iter().flatten();
+    of_jaq.filter(|definition| !HALTING.contains(&definition.name)).chain(own).collect()
+}
+
+/// What jq's `select` does with a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// A result is neither false nor null.
+    Selected,
+    Rejected,
+    /// The condition raised an error before any such result. [`Query::failure`] has the message.
+    Failed,
 }
 
 /// The result of a condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verdict {
-    pub holds: bool,
+    pub outcome: Outcome,
     /// Whether the value has the types that the condition expects: it raised no error, and compared no number with a
     /// string or an object.
     pub has_expected_types: bool,
 }
 
-fn truth(value: &Val) -> Option<()> {
-    (!matches!(value, Val::Null | Val::Bool(false))).then_some(())
+/// The results of a query for one value.
+type Results<'a> = &'a mut dyn Iterator<Item = ValR>;
+
+/// The first true result or error, which decides a condition.
+fn decisive(results: Results<'_>) -> Option<ValR> {
+    Iterator::find(&mut &mut *results, |result| !matches!(result, Ok(Val::Null | Val::Bool(false))))
+}
+
+fn outcome(results: Results<'_>) -> Outcome {
+    match decisive(results) {
+        Some(Ok(_)) => Outcome::Selected,
+        Some(Err(_)) => Outcome::Failed,
+        None => Outcome::Rejected,
+    }
+}
+
+fn failure(results: Results<'_>) -> Option<String> {
+    let message: Vec<char> = match decisive(results)?.err()?.into_val() {
+        Val::TStr(text) => String::from_utf8_lossy(&text).chars().collect(),
+        other => other.to_string().chars().collect(),
+    };
+    if message.len() <= 2 * MESSAGE_END_CHARACTERS {
+        return Some(message.iter().collect());
+    }
+    let start = &message[..MESSAGE_END_CHARACTERS];
+    let end = &message[message.len() - MESSAGE_END_CHARACTERS..];
+    Some(start.iter().chain(&['.'; 3]).chain(end).collect())
 }
 
 /// A compiled query. It sees the value of a record, which has to be JSON.
@@ -151,6 +180,7 @@ pub struct Query {
     filter: Arc<Filter<Limited>>,
     fast_path: Option<Arc<FastPath>>,
     has_variables: bool,
+    tests_assignment: bool,
 }
 
 impl PartialEq for Query {
@@ -192,15 +222,15 @@ impl Query {
     }
 
     fn compile_here(text: &str) -> Result<Self, String> {
-        let own = load::parse(CHECKED_FROMJSON, |parser| parser.defs()).into_iter().flatten();
-        let definitions = own.chain(jaq_core::defs()).chain(jaq_std::defs()).chain(jaq_json::defs());
         let mut term = load::parse(text, |parser| parser.term());
+        term.iter_mut().try_for_each(mistakes::check)?;
+        let tests_assignment = term.as_ref().is_some_and(mistakes::tests_assignment);
         let fast_path = term.as_mut().and_then(FastPath::of).map(Arc::new);
-        term.iter_mut().for_each(syntax::replace_comparisons);
+        term.iter_mut().for_each(operators::replace);
         // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
         let code = if term.is_some() { REWRITTEN } else { text };
         let rewritten = term.map(|body| Def { name: REWRITTEN, args: Vec::new(), body });
-        let mut definitions: Vec<Def<&str>> = definitions.collect::<Vec<Def<&'static str>>>();
+        let mut definitions: Vec<Def<&str>> = definitions();
         definitions.extend(rewritten);
         let arena = Arena::default();
         let loaded = Loader::new(definitions).load(&arena, File { code, path: () });
@@ -227,7 +257,13 @@ impl Query {
             });
             format!("there is no {}", names.collect::<Vec<_>>().join(", "))
         })?;
-        Ok(Self { text: text.to_owned(), filter: Arc::new(filter), fast_path, has_variables })
+        Ok(Self {
+            text: text.to_owned(),
+            filter: Arc::new(filter),
+            fast_path,
+            has_variables,
+            tests_assignment,
+        })
     }
 
     /// The members of `json` that the query names, if it reads nothing else.
@@ -236,14 +272,14 @@ impl Query {
         Some((fast_path, fast_path.scan(json)?))
     }
 
-    /// Applies `finish` to the first result for `json`; `None` if there is no result. The second part is
-    /// [`Verdict::has_expected_types`].
-    fn first<T: Send>(
+    /// Applies `finish` to the results for `json`. The second part tells whether a comparison mixed types.
+    fn run<T: Send>(
         &self,
-        (json, scanned): (&[u8], Option<&(&FastPath, Members<'_>)>),
+        json: &[u8],
+        scanned: Option<&(&FastPath, Members<'_>)>,
         variables: impl Fn() -> [Val; 5] + Sync,
-        finish: fn(&Val) -> Option<T>,
-    ) -> Result<(Option<T>, bool), QueryError> {
+        finish: fn(Results<'_>) -> T,
+    ) -> Result<(T, bool), QueryError> {
         within_budget(json.len(), |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
             let value = named.map_or_else(|| parse(json, budget), Ok)?;
@@ -251,30 +287,42 @@ impl Query {
             let evaluation = Evaluation { lut: &self.filter.lut, budget, mixes_types: &mixes_types };
             let variables = self.has_variables.then(&variables).into_iter().flatten();
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
-            let first = self.filter.id.run((context, value)).map(unwrap_valr).next();
-            let has_expected_types = !mixes_types.get() && !matches!(first, Some(Err(_)));
-            Ok((first.and_then(Result::ok).as_ref().and_then(finish), has_expected_types))
+            let finished = finish(&mut self.filter.id.run((context, value)).map(unwrap_valr));
+            Ok((finished, mixes_types.get()))
         })
     }
 
-    /// Whether the first result is neither false nor null. A null value never matches. Fails if the value is not JSON
-    /// or a limit is exceeded.
-    pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<bool, QueryError> {
-        let Some(json) = record.value else { return Ok(false) };
+    /// Whether the query, as a condition, has `=` where `==` was probably meant.
+    #[must_use]
+    pub fn tests_assignment(&self) -> bool {
+        self.tests_assignment
+    }
+
+    /// Runs the query as a condition. A null value is never selected. Fails if the value is not JSON or a limit is
+    /// exceeded.
+    pub fn test(&self, topic: &str, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
+        let Some(json) = record.value else { return Ok(Outcome::Rejected) };
         let scanned = self.scan(json);
         if let Some(result) = scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)) {
-            return Ok(result.is_true());
+            return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
         }
-        Ok(self.first((json, scanned.as_ref()), || variables(topic, record), truth)?.0.is_some())
+        Ok(self.run(json, scanned.as_ref(), || variables(topic, record), outcome)?.0)
     }
 
     /// Like [`Self::test`], for a value that has another form to try if this one has the wrong types.
     pub fn judge(&self, topic: &str, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
-        let Some(json) = record.value else { return Ok(Verdict { holds: false, has_expected_types: true }) };
-        let scanned = self.scan(json);
-        let (first, has_expected_types) =
-            self.first((json, scanned.as_ref()), || variables(topic, record), truth)?;
-        Ok(Verdict { holds: first.is_some(), has_expected_types })
+        let Some(json) = record.value else {
+            return Ok(Verdict { outcome: Outcome::Rejected, has_expected_types: true });
+        };
+        let (outcome, mixes_types) =
+            self.run(json, self.scan(json).as_ref(), || variables(topic, record), outcome)?;
+        Ok(Verdict { outcome, has_expected_types: !mixes_types && outcome != Outcome::Failed })
+    }
+
+    /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
+    #[must_use]
+    pub fn failure(&self, topic: &str, record: &RecordRef<'_>) -> Option<String> {
+        self.run(record.value?, None, || variables(topic, record), failure).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
@@ -286,12 +334,12 @@ impl Query {
         {
             return Ok(text.map(<[u8]>::to_vec));
         }
-        let print = |first: &Val| match first {
+        let print = |results: Results<'_>| match results.next()?.ok()? {
             Val::Null => None,
             Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
             other => Some(other.to_string().into_bytes()),
         };
-        match self.first((json, scanned.as_ref()), || [const { Val::Null }; 5], print) {
+        match self.run(json, scanned.as_ref(), || [const { Val::Null }; 5], print) {
             Err(QueryError::NotJson) => Ok(None),
             found => found.map(|(text, _)| text),
         }
@@ -324,8 +372,99 @@ mod tests {
         work(&records.next().unwrap().unwrap())
     }
 
-    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
+    fn outcome(query: &str, value: &str) -> Result<Outcome, QueryError> {
         with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", record))
+    }
+
+    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
+        outcome(query, value).map(|outcome| outcome == Outcome::Selected)
+    }
+
+    #[test]
+    fn the_first_true_result_or_error_decides() {
+        for (query, expected) in [
+            (r#".tags[] == "x""#, Outcome::Selected),
+            ("null, false, 0", Outcome::Selected),
+            ("true, .tags.name", Outcome::Selected),
+            ("false, .tags.name, true", Outcome::Failed),
+            (r#".tags | contains("x")"#, Outcome::Failed),
+            ("1 / (.tags | length - 2) > 0", Outcome::Failed),
+            (r#".tags[] == "z""#, Outcome::Rejected),
+            (".tags.name?", Outcome::Rejected),
+            ("(1, 2) == (2, .tags.name)", Outcome::Selected),
+        ] {
+            assert_eq!(outcome(query, r#"{"tags":["y","x"]}"#), Ok(expected), "{query}");
+        }
+    }
+
+    #[test]
+    fn a_long_error_keeps_both_of_its_ends() {
+        let value = format!(r#"{{"items":[{}1]}}"#, "\"ä\",".repeat(1_000));
+        let query = Query::compile(".items.sku").unwrap();
+        let message = with_record(value.as_bytes(), |record| query.failure("t", record)).unwrap();
+        assert!(message.starts_with("cannot index [") && message.ends_with(r#"with "sku""#), "{message}");
+        assert!(message.chars().count() < 200, "{message}");
+    }
+
+    #[test]
+    fn functions_give_the_results_of_jq() {
+        for yes in [
+            r#""timeout" | test("time(?=out)")"#,
+            r#""GRÖSSE" | test("^grö\\w+$"; "i")"#,
+            r#""done\n" | test("done$") and (test("done[$]") | not)"#,
+            r#""ab" | test(["A", "i"]) and test("a"; null)"#,
+            r#""äb" | [match("(x)?(b)").captures[].offset] == [-1, 1]"#,
+            r#""ba" | [match("(?:(a)|(b))+").captures[].offset] == [1, 0]"#,
+            r#""b" | [scan("(a)?(b)")] == [[null, "b"]]"#,
+            r#""a1b22" | gsub("(?<n>\\d+)"; "<\(.n)>") == "a<1>b<22>" and [splits("\\d+")] == ["a", "b", ""]"#,
+            r#"([{"Key": "a", "Value": 1}] | from_entries) == {"a": 1} and (".5" | tonumber | tojson) == "0.5""#,
+            r#"["", "1 2"] | map(try fromjson catch "no") == ["no", "no"]"#,
+            r#"["a", null, 1] | join("-") == "a--1""#,
+            r#"(null | index("x")) == null and 5.5 % 2 == 1 and IN(0, 1) and IN(1, 2; 2, 3)"#,
+            r#"["007", ".5", "+1.", "1e2"] | map(tonumber) == [7, 0.5, 1, 100]"#,
+            r#"["", "1 2", "[1]"] | map(try tonumber catch "no") == ["no", "no", "no"]"#,
+        ] {
+            assert_eq!(outcome(yes, "1"), Ok(Outcome::Selected), "{yes}");
+        }
+    }
+
+    #[test]
+    fn what_can_never_run_is_refused() {
+        for (query, word) in [
+            (r#".a | test("[e")"#, "invalid regular expression \"[e\""),
+            (r#".a and any(.b[]; try capture("a", "(" + "b"))"#, "\"(b\""),
+            (r#"gsub("("; "x"; .flags)"#, "invalid regular expression"),
+            (r#"split(.pattern; "q")"#, "'q' is not a flag"),
+            (r#"test(["a", "q"])"#, "'q' is not a flag"),
+            (r#"match("a|ab"; "l")"#, "not supported"),
+            (r#". as {(scan("(")): $x} | $x"#, "invalid regular expression"),
+            (r#"test("[z-a]")"#, "class range"),
+            ("test(1)", "not a string"),
+            ("startswith(5)", "needs a string"),
+            (".level == error", "quotes"),
+            ("halt", "halt"),
+        ] {
+            let said = Query::compile(query).unwrap_err();
+            assert!(said.contains(word), "{query}: {said}");
+        }
+        for fine in
+            [r#"split("[")"#, r#"test("[\(.a)]")"#, r#"def test(f): f; test("[")"#, r#"test("a #("; .x)"#]
+        {
+            assert!(Query::compile(fine).is_ok(), "{fine}");
+        }
+    }
+
+    #[test]
+    fn an_assignment_is_noticed_where_it_is_taken_for_a_test() {
+        let notices = |query| Query::compile(query).unwrap().tests_assignment();
+        for mistake in
+            [".a = 1", ".b and (.a = 1)", ".b | any(.a = 1)", "(.a = 1) | not", "if .a = 1 then 1 end"]
+        {
+            assert!(notices(mistake), "{mistake}");
+        }
+        for meant in [".a == 1", ".a = 1 | .a == .b", "(.a = 1) == .b"] {
+            assert!(!notices(meant), "{meant}");
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Compares numbers by their decimal digits.
+//! Parses, divides and compares numbers as jq does.
 //!
 //! jaq keeps the text of a number, but compares it as a double, so that 1234567890123.4567 would equal
 //! 1234567890123.4568. Results of arithmetic are doubles, and are still compared as such.
@@ -7,7 +7,36 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use jaq_core::ops::Cmp;
-use jaq_json::{Num, Val};
+use jaq_json::{Error, Num, Val, ValR};
+use jaq_std::ValT as _;
+
+/// `text` is a decimal number, which need not be JSON: `007`, `+.5`.
+pub(crate) fn parse(text: &Val) -> ValR {
+    let digits = String::from_utf8_lossy(text.as_bytes().unwrap_or_default());
+    let digits = digits.trim_start_matches('+');
+    // A fraction keeps its text, which must print as JSON.
+    if digits.contains(['.', 'e', 'E']) && !crate::json::is_valid(digits.as_bytes(), 0) {
+        return digits.parse::<f64>().map(Val::from).map_err(Error::str);
+    }
+    <Val as jaq_core::ValT>::from_num(digits)
+}
+
+/// jaq would give an infinity, which a condition would take for a large number.
+pub(crate) fn divide(left: Val, right: Val) -> ValR {
+    if matches!(left, Val::Num(_)) && right.as_f64() == Some(0.0) {
+        return Err(Error::str(format_args!("cannot divide {left} by zero")));
+    }
+    left / right
+}
+
+/// jq drops the fractions first.
+pub(crate) fn remainder(left: Val, right: Val) -> ValR {
+    let whole = |value: Val| match value.as_f64() {
+        Some(number) if !value.is_int() && !number.is_nan() => Val::from(number as isize),
+        _ => value,
+    };
+    whole(left) % whole(right)
+}
 
 pub(crate) fn compare_values(left: &Val, operator: Cmp, right: &Val) -> bool {
     let has_fraction = |value: &Val| matches!(value, Val::Num(Num::Dec(_)));

@@ -1,35 +1,10 @@
-//! Analyzes and rewrites the syntax tree of a query.
+//! Analyzes the syntax tree of a query.
 
 use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{self, BinaryOp, Pattern};
-use jaq_core::ops::Cmp;
 use jaq_core::path::Part;
 
 pub(crate) type Term<'s> = parse::Term<&'s str>;
-
-/// The native functions that replace the comparison operators.
-pub(crate) const fn comparison_function(operator: Cmp) -> &'static str {
-    match operator {
-        Cmp::Lt => "_lt",
-        Cmp::Le => "_le",
-        Cmp::Gt => "_gt",
-        Cmp::Ge => "_ge",
-        Cmp::Eq => "_eq",
-        Cmp::Ne => "_ne",
-    }
-}
-
-/// Replaces each comparison operator by a call of its [`comparison_function`].
-pub(crate) fn replace_comparisons(term: &mut Term<'_>) {
-    let mut open = vec![term];
-    while let Some(term) = open.pop() {
-        if let Term::BinOp(left, BinaryOp::Cmp(operator), right) = term {
-            let operands = vec![std::mem::take(&mut **left), std::mem::take(&mut **right)];
-            *term = Term::Call(comparison_function(*operator), operands);
-        }
-        open.extend(children(term));
-    }
-}
 
 /// The names of the input's members that `term` can see; `None` if it may see the input as a whole.
 pub(crate) fn named_members(term: &mut Term<'_>) -> Option<Vec<String>> {
@@ -89,13 +64,16 @@ pub(crate) fn constant_string(term: &Term<'_>) -> Option<String> {
     parts.iter().map(text).collect()
 }
 
-/// The terms directly inside `term`, in order, except for the keys of patterns.
-fn children<'t, 's>(term: &'t mut Term<'s>) -> Vec<&'t mut Term<'s>> {
+/// The terms directly inside `term`, in order.
+pub(crate) fn children<'t, 's>(term: &'t mut Term<'s>) -> Vec<&'t mut Term<'s>> {
     match term {
         Term::Id | Term::Recurse | Term::Num(_) | Term::Break(_) | Term::Var(_) | Term::Arr(None) => {
             Vec::new()
         }
         Term::Arr(Some(inner)) | Term::Neg(inner) | Term::Label(_, inner) => vec![inner],
+        Term::BinOp(left, BinaryOp::Pipe(Some(pattern)), right) => {
+            [&mut **left].into_iter().chain(keys(pattern)).chain([&mut **right]).collect()
+        }
         Term::BinOp(left, _, right) => vec![left, right],
         Term::Call(_, arguments) => arguments.iter_mut().collect(),
         Term::Str(_, parts) => parts
@@ -105,7 +83,9 @@ fn children<'t, 's>(term: &'t mut Term<'s>) -> Vec<&'t mut Term<'s>> {
         Term::Obj(members) => {
             members.iter_mut().flat_map(|(key, value)| [key].into_iter().chain(value)).collect()
         }
-        Term::Fold(_, source, _, arguments) => [&mut **source].into_iter().chain(arguments).collect(),
+        Term::Fold(_, source, pattern, arguments) => {
+            [&mut **source].into_iter().chain(keys(pattern)).chain(arguments).collect()
+        }
         Term::TryCatch(body, handler) => [&mut **body].into_iter().chain(handler.as_deref_mut()).collect(),
         Term::IfThenElse(branches, otherwise) => {
             let branches = branches.iter_mut().flat_map(|(condition, then)| [condition, then]);
@@ -122,4 +102,23 @@ fn children<'t, 's>(term: &'t mut Term<'s>) -> Vec<&'t mut Term<'s>> {
             [&mut **start].into_iter().chain(indexes.flatten()).collect()
         }
     }
+}
+
+/// The terms that compute the keys of a pattern, as in `. as {(TERM): $x}`.
+fn keys<'t, 's>(pattern: &'t mut Pattern<&'s str>) -> Vec<&'t mut Term<'s>> {
+    let mut keys = Vec::new();
+    let mut open = vec![pattern];
+    while let Some(pattern) = open.pop() {
+        match pattern {
+            Pattern::Var(_) => {}
+            Pattern::Arr(items) => open.extend(items),
+            Pattern::Obj(members) => {
+                for (key, inner) in members {
+                    keys.push(key);
+                    open.push(inner);
+                }
+            }
+        }
+    }
+    keys
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
 
+use klamm_cli_base::conditions::Skipped;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
@@ -55,7 +56,7 @@ struct Threads {
 struct Chunk {
     text: Vec<u8>,
     printed: u64,
-    not_json: u64,
+    skipped: Skipped,
     /// `None` if the job is complete.
     next_offset: Option<i64>,
 }
@@ -97,13 +98,13 @@ impl Pipeline {
     ) -> io::Result<Option<Fetched>> {
         let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
         self.pending_bytes -= rest.batches.len();
-        for Chunk { mut text, printed, not_json, next_offset } in chunks {
+        for Chunk { mut text, printed, skipped, next_offset } in chunks {
             if printed >= printer.count_max - printer.printed {
                 break;
             }
             output.write_all(&text)?;
             printer.printed += printed;
-            printer.selection.conditions.not_json += not_json;
+            printer.selection.conditions.skipped.add(skipped);
             text.clear();
             self.spare.lock().push(text);
             let Some(next_offset) = next_offset else { return Ok(None) };
@@ -166,7 +167,7 @@ impl From<(i64, BatchError)> for Stopped {
 impl Worker {
     fn new(printer: &Printer, spare: &SpareBuffers) -> Self {
         let mut selection = printer.selection.clone();
-        selection.conditions.not_json = 0;
+        selection.conditions.skipped = Skipped::default();
         let mut reading = ReadState::default();
         reading.shows_control = printer.reading.shows_control;
         let delimiter = match &printer.record_format {
@@ -186,14 +187,14 @@ impl Worker {
         let Self { record_format, delimiter, selection, reading, spare } = self;
         let empty = |next_offset| {
             let text = spare.lock().pop().unwrap_or_default();
-            Chunk { text, printed: 0, not_json: 0, next_offset }
+            Chunk { text, printed: 0, skipped: Skipped::default(), next_offset }
         };
         let (mut chunk, undecoded) = (empty(Some(job.from)), Decoded::default());
         let read = job.read(reading, |batch, record| {
             if record.body_size > RECORD_BYTES_MAX {
                 return Err(Stopped);
             }
-            if selection.has(&job.topic, &undecoded, record).map_err(|_| Stopped)? {
+            if selection.has(job, &undecoded, record).map_err(|_| Stopped)? {
                 let start = chunk.text.len();
                 if let Some(delimiter) = delimiter {
                     chunk.text.extend_from_slice(record.value.unwrap_or_default());
@@ -204,14 +205,15 @@ impl Worker {
                 }
                 chunk.printed += 1;
             }
-            chunk.not_json += std::mem::take(&mut selection.conditions.not_json);
             chunk.next_offset = Some(record.offset.0 + 1);
             if chunk.text.len() >= CHUNK_BYTES {
+                chunk.skipped = std::mem::take(&mut selection.conditions.skipped);
                 let next = empty(chunk.next_offset);
                 chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;
             }
             Ok(ControlFlow::Continue(()))
         });
+        chunk.skipped = std::mem::take(&mut selection.conditions.skipped);
         chunk.next_offset = chunk.next_offset.filter(|_| read.is_err());
         // The receiver is gone if the output has ended.
         let _ = chunks.send(chunk);
@@ -236,6 +238,7 @@ mod tests {
     enum Oddity {
         None,
         NotJson,
+        NotAnObject,
         TooDeep,
         NotUtf8,
         Large,
@@ -254,6 +257,7 @@ mod tests {
                 )
                 .into(),
                 Oddity::NotJson => b"{\"id\":".to_vec(),
+                Oddity::NotAnObject => format!("[{id}]").into(),
                 Oddity::TooDeep => vec![b'['; 6_000],
                 Oddity::NotUtf8 => b"{\"ms\":9,\"text\":\"x\xff\"}".to_vec(),
                 Oddity::Large => vec![b'x'; RECORD_BYTES_MAX + 1],
@@ -269,7 +273,8 @@ mod tests {
     }
 
     fn fetches() -> impl Strategy<Value = Vec<Fetched>> {
-        let oddities = [Oddity::NotJson, Oddity::TooDeep, Oddity::NotUtf8, Oddity::Large];
+        let oddities =
+            [Oddity::NotJson, Oddity::NotAnObject, Oddity::TooDeep, Oddity::NotUtf8, Oddity::Large];
         let oddity =
             prop_oneof![12 => Just(Oddity::None), 6 => select(oddities.to_vec()), 1 => Just(Oddity::Corrupt)];
         let shapes = prop::collection::vec((1..900i64, oddity, any::<bool>()), 1..4);
@@ -315,7 +320,7 @@ mod tests {
         fetches: &[Fetched],
         mut printer: Printer,
         uses_pipeline: bool,
-    ) -> (Vec<u8>, Option<String>, u64, u64, bool) {
+    ) -> (Vec<u8>, Option<String>, u64, Skipped, bool) {
         let (mut pipeline, mut output) = (Pipeline::default(), Output::in_memory());
         let mut fetches = fetches.iter();
         let mut error = None;
@@ -332,7 +337,7 @@ mod tests {
                 .map(|error| format!("{error:?}"));
         }
         let Selection { conditions, has_skipped, .. } = printer.selection;
-        (output.bytes().to_vec(), error, printer.printed, conditions.not_json, has_skipped)
+        (output.bytes().to_vec(), error, printer.printed, conditions.skipped, has_skipped)
     }
 
     proptest! {

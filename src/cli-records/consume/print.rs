@@ -131,12 +131,13 @@ impl Selection {
 
     pub(super) fn has(
         &mut self,
-        topic: &str,
+        fetched: &Fetched,
         decoded: &Decoded,
         record: &RecordRef<'_>,
     ) -> Result<bool, QueryError> {
+        let Fetched { topic, partition, .. } = fetched;
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
-            && self.conditions.holds(topic, decoded, record)?)
+            && self.conditions.holds_in(topic, Some(*partition), decoded, record)?)
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.
@@ -266,17 +267,17 @@ impl Printer {
         }
         let Self { selection, reading, decoder, .. } = self;
         // Restored below, because printing counts these records again.
-        let not_json = selection.conditions.not_json;
+        let skipped = selection.conditions.skipped.clone();
         let _ = fetched.read(reading, |batch, record| {
             let decoded = decode(decoder, &fetched.topic, record)?;
-            left -= u64::from(selection.has(&fetched.topic, &decoded, record) == Ok(true));
+            left -= u64::from(selection.has(fetched, &decoded, record) == Ok(true));
             if left > 0 {
                 return Ok::<_, PrintError>(ControlFlow::Continue(()));
             }
             position = (record.offset.0 + 1, batch.leader_epoch.0);
             Ok(ControlFlow::Break(()))
         })?;
-        selection.conditions.not_json = not_json;
+        selection.conditions.skipped = skipped;
         Ok(position)
     }
 
@@ -326,7 +327,7 @@ impl Printer {
         let read = fetched.read(reading, |batch, record| {
             let decoded = decode(&mut self.decoder, &fetched.topic, record)?;
             let shown = decoded.over(record);
-            match self.selection.has(&fetched.topic, &decoded, record) {
+            match self.selection.has(fetched, &decoded, record) {
                 Ok(true) => self.one((fetched, batch, &shown), &decoded, sink)?,
                 Ok(false) => {}
                 Err(error) => self.skip(fetched, record.offset.0, error, sink)?,

@@ -127,7 +127,7 @@ impl<'a> RecordPrinter<'a> {
         }
         let decoded = self.decode(fetched, record, output)?;
         let selection = &mut self.printer.selection;
-        match selection.has(&fetched.topic, &decoded, record) {
+        match selection.has(fetched, &decoded, record) {
             Ok(is_selected) => Ok(is_selected),
             Err(error) => selection.skip(fetched, record.offset.0, error, output).map(|()| false),
         }

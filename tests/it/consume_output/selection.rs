@@ -1,6 +1,101 @@
 //! Times and queries: what they select, and what they say of records that they cannot judge.
 
+use std::path::Path;
+
 use super::Target;
+use crate::serving::{Said, klamm, run};
+
+/// Runs every command that has `--where` on the topic `t`. Each prints the values, one per line.
+fn with_each_command(dir: &Path, group: &str, condition: &str) -> Vec<Said> {
+    let commands: [&[&str]; 5] = [
+        &["consume", "t", "-e"],
+        &["consume", "t", "-e", "--tail", "99999"],
+        &["consume", "t", "-e", "-g", group],
+        &["tail", "t", "-e", "-n", "99999"],
+        &["tail", "t", "-e", "-n", "+1"],
+    ];
+    let flags = ["--where", condition, "-f", "%s\\n"];
+    let mut all = Vec::from(commands.map(|command| Target::dir(dir).run(&[command, &flags].concat())));
+    all.push(run(klamm().arg("dump-segment").arg(dir.join("t-0/00000000000000000000.log")).args(flags)));
+    all
+}
+
+#[test]
+fn any_true_result_of_a_condition_selects() {
+    let dir = tempfile::tempdir().unwrap();
+    let selected = "{\"tags\":[\"x\",\"y\"]}\n{\"tags\":[\"y\",\"x\",\"x\"]}\n";
+    Target::dir(dir.path()).produce(&["t"], format!("{selected}{{\"tags\":[\"y\"]}}\n{{\"tags\":[]}}\n"));
+    for (group, condition) in [("named", r#".tags[] == "x""#), ("whole", r#".[][] == "x""#)] {
+        for said in with_each_command(dir.path(), group, condition) {
+            assert!(!said.err.contains("--where"), "{said:?}");
+            assert_eq!(said.well(), selected, "{condition}");
+        }
+    }
+}
+
+#[test]
+fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown() {
+    let dir = tempfile::tempdir().unwrap();
+    let selected = "{\"items\":{\"sku\":\"a\"}}\n";
+    // Enough for the threads of `consume`.
+    let lists = "{\"items\":[{\"sku\":\"a\"}]}\n{\"items\":null}\n".repeat(3_000);
+    Target::dir(dir.path()).produce(&["t"], format!("{selected}{lists}text\n"));
+    let all = with_each_command(dir.path(), "g", r#".items.sku == "a""#);
+    assert!(all[0].err.contains("first at offset 1 of t-0: cannot index"), "{:?}", all[0]);
+    for said in all {
+        // A command that follows the topic reports the first records early, and the others at its end.
+        let reports =
+            said.err.lines().filter(|line| line.contains(r#"cannot index [{"sku":"a"}] with "sku""#));
+        let counts = reports.filter_map(|line| line.split(' ').find_map(|word| word.parse::<u32>().ok()));
+        assert_eq!(counts.sum::<u32>(), 3_000, "{said:?}");
+        assert!(said.err.contains("skipped 1 record whose value is not JSON"), "{said:?}");
+        assert_eq!(said.well(), selected);
+    }
+    let said = Target::dir(dir.path()).run(&["consume", "t", "-e", "--where", r#"(.items.sku == "a")?"#]);
+    assert!(!said.err.contains("failed"), "{said:?}");
+}
+
+#[test]
+fn a_follower_reports_a_failing_condition_after_a_value_that_is_not_json() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t"], "text\n");
+    let following = target.start(&["consume", "t", "--where", ".a"]);
+    following.says("not JSON");
+    target.produce(&["t"], "5\n");
+    following.says("skipped 1 record on which a condition failed, at offset 1 of t-0: cannot index 5");
+}
+
+#[test]
+fn a_condition_that_can_never_run_is_refused_before_anything_is_committed() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    let record = "{\"level\":\"error\"}\n";
+    target.produce(&["t"], record);
+    for (condition, why) in [
+        (r#".level | test("[e")"#, "invalid regular expression"),
+        (r#".level | test("e"; "q")"#, "'q' is not a flag"),
+        (".level == error", "quotes"),
+    ] {
+        for said in with_each_command(dir.path(), "g", condition) {
+            assert!(said.failed(2).contains(why), "{condition}");
+        }
+    }
+    assert_eq!(
+        target.run(&["consume", "t", "-e", "-g", "g", "--where", r#".level | test("err(?=or)")"#]).well(),
+        record
+    );
+}
+
+#[test]
+fn an_assignment_in_place_of_a_comparison_gets_one_hint() {
+    let dir = tempfile::tempdir().unwrap();
+    Target::dir(dir.path()).produce(&["t"], "{\"level\":\"info\"}\n");
+    for said in with_each_command(dir.path(), "g", r#".level="error""#) {
+        assert_eq!(said.err.matches("'==' compares").count(), 1, "{said:?}");
+        assert_eq!(said.well(), "{\"level\":\"info\"}\n");
+    }
+}
 
 #[test]
 fn a_record_that_is_nested_too_deeply_is_reported_and_the_others_are_printed() {

@@ -1,0 +1,124 @@
+//! Finds the mistakes in a query that show without a record.
+
+use std::collections::BTreeSet;
+
+use jaq_core::load::parse::BinaryOp;
+use jaq_json::{Val, read};
+
+use crate::patterns::Pattern;
+use crate::syntax::{Term, children, constant_string};
+
+/// Constants are evaluated by recursion.
+const CONSTANT_DEPTH_MAX: usize = 16;
+
+/// Fails if a part of the query would fail on every value that reaches it.
+pub(crate) fn check(query: &mut Term<'_>) -> Result<(), String> {
+    let mut redefined = BTreeSet::new();
+    let mut open = vec![query];
+    while let Some(term) = open.pop() {
+        match &*term {
+            Term::Def(definitions, _) => {
+                for definition in definitions {
+                    redefined.insert(definition.name);
+                    redefined.extend(&definition.args);
+                }
+            }
+            Term::Call(name, arguments) if !redefined.contains(name) => check_call(name, arguments)?,
+            // A shell has removed the quotes. Other words are not defined, which the compiler reports.
+            Term::BinOp(left, BinaryOp::Cmp(_), right)
+                if !redefined.contains("error") && (is_error(left) || is_error(right)) =>
+            {
+                return Err("error without quotes raises an error; the string is \"error\"".to_owned());
+            }
+            _ => {}
+        }
+        open.extend(children(term));
+    }
+    Ok(())
+}
+
+fn is_error(term: &Term<'_>) -> bool {
+    matches!(term, Term::Call("error", arguments) if arguments.is_empty())
+}
+
+fn check_call(name: &str, arguments: &[Term<'_>]) -> Result<(), String> {
+    match (name, arguments) {
+        ("test" | "match" | "capture" | "scan" | "splits", [source]) | ("sub" | "gsub", [source, _]) => {
+            check_pattern(name, source, None)
+        }
+        ("test" | "match" | "capture" | "scan" | "splits" | "split", [source, flags])
+        | ("sub" | "gsub", [source, _, flags]) => check_pattern(name, source, Some(flags)),
+        ("startswith" | "endswith" | "split", [text]) => {
+            let constants = constants(text, CONSTANT_DEPTH_MAX);
+            let wrong = constants.iter().find(|value| !matches!(value, Val::TStr(_)));
+            wrong.map_or(Ok(()), |wrong| Err(format!("{name} needs a string, not {wrong}")))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_pattern(name: &str, source: &Term<'_>, flags: Option<&Term<'_>>) -> Result<(), String> {
+    let check = |source: &Val, flags: &Val| {
+        let pattern = Pattern::new(source, flags)?;
+        if name == "test" { Ok(()) } else { pattern.check_positions() }
+    };
+    let sources = constants(source, CONSTANT_DEPTH_MAX);
+    let flags = flags.map_or(vec![Val::Null], |flags| constants(flags, CONSTANT_DEPTH_MAX));
+    flags.iter().try_for_each(|flags| check(&Val::utf8_str("."), flags))?;
+    sources.iter().try_for_each(|source| {
+        if flags.is_empty() {
+            // The flags depend on the record, and may allow comments.
+            return check(source, &Val::Null).or_else(|_| check(source, &Val::utf8_str("x")));
+        }
+        flags.iter().try_for_each(|flags| check(source, flags))
+    })
+}
+
+/// Those results of `term` that are known without a record.
+fn constants(term: &Term<'_>, depth_max: usize) -> Vec<Val> {
+    match term {
+        Term::BinOp(left, BinaryOp::Comma, right) if depth_max > 0 => {
+            [constants(left, depth_max - 1), constants(right, depth_max - 1)].concat()
+        }
+        _ => constant(term, depth_max).into_iter().collect(),
+    }
+}
+
+/// The only result of `term`, if it is known without a record.
+fn constant(term: &Term<'_>, depth_max: usize) -> Option<Val> {
+    let inner = |term| constant(term, depth_max.checked_sub(1)?);
+    match term {
+        Term::Str(..) => constant_string(term).map(Val::from),
+        Term::Num(text) | Term::Call(text @ ("null" | "true" | "false"), _) => {
+            read::parse_single(text.as_bytes()).ok()
+        }
+        Term::BinOp(left, BinaryOp::Math(jaq_core::ops::Math::Add), right) => {
+            (inner(left)? + inner(right)?).ok()
+        }
+        Term::Arr(Some(items)) => match &**items {
+            Term::BinOp(left, BinaryOp::Comma, right) => [inner(left), inner(right)].into_iter().collect(),
+            item => [inner(item)].into_iter().collect(),
+        },
+        _ => None,
+    }
+}
+
+/// Whether the query takes the result of `=` for true or false, where `==` was probably meant.
+pub(crate) fn tests_assignment(query: &Term<'_>) -> bool {
+    let mut open = vec![query];
+    while let Some(term) = open.pop() {
+        match term {
+            Term::BinOp(_, BinaryOp::Assign, _) => return true,
+            Term::BinOp(left, BinaryOp::And | BinaryOp::Or | BinaryOp::Comma | BinaryOp::Alt, right) => {
+                open.extend([&**left, &**right]);
+            }
+            Term::BinOp(left, BinaryOp::Pipe(_), right) => {
+                open.push(if matches!(**right, Term::Call("not", _)) { left } else { right });
+            }
+            Term::Call("select" | "any" | "all", arguments) => open.extend(arguments.last()),
+            Term::IfThenElse(branches, _) => open.extend(branches.iter().map(|(condition, _)| condition)),
+            _ => {}
+        }
+    }
+    false
+}

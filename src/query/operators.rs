@@ -1,0 +1,88 @@
+//! Replaces jaq's comparisons and arithmetic by native functions that behave as jq's do.
+
+use jaq_core::Native;
+use jaq_core::load::parse::BinaryOp;
+use jaq_core::native::{self, Fun};
+use jaq_core::ops::{Cmp, Math};
+use jaq_json::Val;
+
+use crate::syntax::{Term, children};
+use crate::{Limited, numbers};
+
+const COMPARISONS: [(Cmp, &str); 6] = [
+    (Cmp::Lt, "_lt"),
+    (Cmp::Le, "_le"),
+    (Cmp::Gt, "_gt"),
+    (Cmp::Ge, "_ge"),
+    (Cmp::Eq, "_eq"),
+    (Cmp::Ne, "_ne"),
+];
+const ARITHMETIC: [(Math, &str); 5] =
+    [(Math::Add, "_add"), (Math::Sub, "_sub"), (Math::Mul, "_mul"), (Math::Div, "_div"), (Math::Rem, "_rem")];
+
+pub(crate) fn replace(query: &mut Term<'_>) {
+    let mut open = vec![query];
+    while let Some(term) = open.pop() {
+        if let Term::BinOp(left, operator, right) = term
+            && let Some(function) = function_of(operator)
+        {
+            // jq runs the left operand once for each result of the right one. That decides whether a true result
+            // comes before an error.
+            let operands = vec![std::mem::take(&mut **right), std::mem::take(&mut **left)];
+            *term = Term::Call(function, operands);
+        }
+        open.extend(children(term));
+    }
+}
+
+fn function_of(operator: &BinaryOp<&str>) -> Option<&'static str> {
+    match operator {
+        BinaryOp::Cmp(wanted) => COMPARISONS.iter().find(|(known, _)| known == wanted).map(|(_, name)| *name),
+        BinaryOp::Math(wanted) => ARITHMETIC.iter().find(|(known, _)| known == wanted).map(|(_, name)| *name),
+        _ => None,
+    }
+}
+
+pub(crate) fn functions() -> [Fun<Limited>; 11] {
+    [
+        comparison::<0>(),
+        comparison::<1>(),
+        comparison::<2>(),
+        comparison::<3>(),
+        comparison::<4>(),
+        comparison::<5>(),
+        arithmetic::<0>(),
+        arithmetic::<1>(),
+        arithmetic::<2>(),
+        arithmetic::<3>(),
+        arithmetic::<4>(),
+    ]
+}
+
+/// jaq takes plain function pointers, so the operator is a constant.
+fn comparison<const INDEX: usize>() -> Fun<Limited> {
+    let run = Native::<Limited>::new(|(mut context, _)| {
+        let left = context.pop_var();
+        let right = context.pop_var();
+        if let (Val::Num(_), Val::TStr(_) | Val::Obj(_)) | (Val::TStr(_) | Val::Obj(_), Val::Num(_)) =
+            (&left, &right)
+        {
+            context.data().mixes_types.set(true);
+        }
+        native::bome(Ok(numbers::compare_values(&left, COMPARISONS[INDEX].0, &right).into()))
+    });
+    (COMPARISONS[INDEX].1, native::v(2), run)
+}
+
+fn arithmetic<const INDEX: usize>() -> Fun<Limited> {
+    let run = Native::<Limited>::new(|(mut context, _)| {
+        let left = context.pop_var();
+        let right = context.pop_var();
+        native::bome(match ARITHMETIC[INDEX].0 {
+            Math::Div => numbers::divide(left, right),
+            Math::Rem => numbers::remainder(left, right),
+            operator => operator.run(left, right),
+        })
+    });
+    (ARITHMETIC[INDEX].1, native::v(2), run)
+}
