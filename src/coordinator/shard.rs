@@ -64,7 +64,12 @@ impl Shard {
 
     /// The response is in these effects or in those of a later call.
     pub fn handle(&mut self, context: StepContext<'_>, incoming: ClientRequest) -> Effects {
-        self.step(context, |state, step| state.handle(step, incoming))
+        let checked = if cfg!(debug_assertions) { changed_group(&incoming.request).cloned() } else { None };
+        let effects = self.step(context, |state, step| state.handle(step, incoming));
+        if let Some(group_id) = checked {
+            self.state.check_classic_group(&group_id);
+        }
+        effects
     }
 
     /// When [`Shard::tick`] is due next.
@@ -76,13 +81,17 @@ impl Shard {
     /// Fires the first expired timer; `None` if there is none. Each call's effects are one batch.
     pub fn tick(&mut self, context: StepContext<'_>) -> Option<Effects> {
         let due = self.timers.pop_due(context.now.timer_ms)?;
-        Some(self.step(context, |state, step| match state.groups.get_mut(&due.group_id) {
+        let effects = self.step(context, |state, step| match state.groups.get_mut(&due.group_id) {
             Some(Group::Classic(group)) => group.timer(step, &due.timer),
             Some(Group::Consumer(_)) => state.consumer_group_timer(step, &due),
             Some(Group::Share(_)) => state.share_group_timer(step, &due),
             Some(Group::Streams(group)) => group.timer(step, &due.timer),
             None => {}
-        }))
+        });
+        if cfg!(debug_assertions) {
+            self.state.check_classic_group(&due.group_id);
+        }
+        Some(effects)
     }
 
     /// Removes expired offsets, and groups that have neither members nor offsets.
@@ -171,6 +180,9 @@ impl Shard {
             authorization: Authorization::ALL,
         };
         act(&mut self.state, &mut step);
+        if cfg!(debug_assertions) {
+            self.state.check_written(&effects.records);
+        }
         effects
     }
 }
@@ -229,6 +241,17 @@ impl State {
             }
         };
         step.effects.respond(token, answer);
+    }
+}
+
+/// The group whose members the request can change, if that is or can become a classic group.
+fn changed_group(request: &Request) -> Option<&Str> {
+    match request {
+        Request::JoinGroup(request) => Some(&request.group_id),
+        Request::SyncGroup(request) => Some(&request.group_id),
+        Request::LeaveGroup(request) => Some(&request.group_id),
+        Request::ConsumerGroupHeartbeat(request) => Some(&request.group_id),
+        _ => None,
     }
 }
 

@@ -25,8 +25,45 @@ pub(super) struct State {
 impl State {
     /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
+        if cfg!(debug_assertions) {
+            self.check_change(&record);
+        }
         self.apply(&record, NEWEST);
         step.effects.records.push(record);
+    }
+
+    fn check_change(&self, record: &GroupRecord) {
+        let of_group = record.of_share_group().or_else(|| record.of_streams_group());
+        match of_group.and_then(|(id, _)| self.groups.get(id)) {
+            Some(Group::Share(group)) => group.check_change(record),
+            Some(Group::Streams(group)) => group.check_change(record),
+            _ => ConsumerGroup::check_change(&self.groups, record),
+        }
+    }
+
+    /// Call after a step. Offsets expire with their group, so a removed group must leave none behind. A conversion
+    /// removes a group only for a part of its step.
+    pub(super) fn check_written(&self, records: &[GroupRecord]) {
+        for record in records {
+            let id = match record {
+                GroupRecord::GroupMetadata(key, None) => &key.group,
+                GroupRecord::ConsumerGroupMetadata(key, None) => &key.group_id,
+                GroupRecord::StreamsGroupMetadata(key, None) => &key.group_id,
+                _ => continue,
+            };
+            let has_offsets = self.offsets.of_group(id).is_some() || self.offsets.has_pending(id);
+            debug_assert!(
+                self.groups.contains_key(id) || !has_offsets,
+                "{id} is removed without its offsets"
+            );
+        }
+    }
+
+    /// Call after a request or timer of the group. A classic group changes mostly without records.
+    pub(super) fn check_classic_group(&self, group_id: &str) {
+        if let Some(Group::Classic(group)) = self.groups.get(group_id) {
+            group.check();
+        }
     }
 
     /// As `write`, for an offset that takes effect when the producer's transaction commits.

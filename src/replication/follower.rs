@@ -93,6 +93,11 @@ impl Partition {
         if sent.log_start_offset > log.log_start_offset() {
             log.delete_records_before(sent.log_start_offset.min(log.high_watermark()))?;
         }
+        debug_assert!(
+            log.high_watermark() <= before.max(sent.high_watermark),
+            "{} shows records that its leader has not committed",
+            self.id()
+        );
         let is_visible = log.high_watermark() > before;
         drop(locked);
         if is_visible {

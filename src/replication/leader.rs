@@ -195,6 +195,33 @@ impl Leader {
                 known.cloned().unwrap_or_else(|| FollowerState::new(*id, in_sync))
             })
             .collect();
+        self.check();
+    }
+
+    /// Call after the ISR, the proposal or the replicas have changed. Only in debug builds, because the controller
+    /// supplies them.
+    fn check(&self) {
+        let is_replica = |id: &i32| *id == self.node || self.followers.iter().any(|it| it.id == *id);
+        let is_valid = |isr: &[i32]| {
+            let is_unique = isr.iter().enumerate().all(|(at, id)| !isr[..at].contains(id));
+            is_unique && isr.contains(&self.node) && isr.iter().all(is_replica)
+        };
+        debug_assert!(is_valid(&self.isr), "the ISR must be the leader and other replicas: {self:?}");
+        let Some(Pending { isr, added_replica }) = &self.pending else { return };
+        debug_assert!(is_valid(isr), "a proposal must be the leader and other replicas: {self:?}");
+        debug_assert!(
+            match added_replica {
+                Some((id, _)) => isr.split_last() == Some((id, &self.isr[..])),
+                None => isr.len() < self.isr.len() && isr.iter().all(|id| self.isr.contains(id)),
+            },
+            "a proposal either adds one replica or removes some: {self:?}"
+        );
+    }
+
+    /// Whether each follower in the maximal ISR has reported all records below `offset`.
+    fn is_replicated(&self, offset: Offset) -> bool {
+        let mut awaited = self.isr.iter().chain(self.pending.iter().flat_map(|pending| &pending.isr));
+        awaited.all(|id| *id == self.node || self.followers.iter().any(|it| it.id == *id && it.end >= offset))
     }
 
     #[must_use]
@@ -296,6 +323,10 @@ impl Leader {
                 lowest = lowest.min(follower.end);
             }
         }
+        debug_assert!(
+            lowest <= offsets.high_watermark || (lowest <= offsets.end && self.is_replicated(lowest)),
+            "an in-sync replica lacks records below {lowest}: {self:?}"
+        );
         lowest.max(offsets.high_watermark)
     }
 
@@ -345,6 +376,7 @@ impl Leader {
         let added_replica = Some((replica, follower.broker_epoch));
         let isr = self.isr.iter().copied().chain([replica]).collect();
         self.pending = Some(Pending { isr, added_replica });
+        self.check();
         true
     }
 
@@ -362,6 +394,7 @@ impl Leader {
         let is_smaller = isr.len() < self.isr.len();
         if is_smaller {
             self.pending = Some(Pending { isr, added_replica: None });
+            self.check();
         }
         is_smaller
     }
@@ -393,6 +426,7 @@ impl Leader {
         self.partition_epoch = granted.partition_epoch;
         self.isr = granted.isr;
         self.pending = None;
+        self.check();
         AlterPartitionOutcome::Done
     }
 

@@ -38,6 +38,22 @@ impl PartitionState {
         offsets_of(&self.log)
     }
 
+    fn epoch(&self) -> LeaderEpoch {
+        match &self.role {
+            Role::Leader(leader) => leader.epoch(),
+            Role::Follower(following) => following.epoch,
+        }
+    }
+
+    fn snapshot(&self) -> Snapshot {
+        let partition_epoch = match &self.role {
+            Role::Leader(leader) => Some(leader.partition_epoch()),
+            Role::Follower(_) => None,
+        };
+        let is_copying = self.mirror_state().is_copying();
+        Snapshot { epoch: self.epoch(), partition_epoch, is_copying, offsets: self.offsets() }
+    }
+
     /// The size of the ISR; `None` on a follower.
     pub(super) fn in_sync(&self) -> Option<usize> {
         match &self.role {
@@ -56,6 +72,32 @@ pub(super) fn offsets_of(log: &Log) -> LogOffsets {
     }
 }
 
+/// What debug builds compare before and after a change.
+#[derive(Debug)]
+struct Snapshot {
+    epoch: LeaderEpoch,
+    /// `None` on a follower.
+    partition_epoch: Option<i32>,
+    is_copying: bool,
+    offsets: LogOffsets,
+}
+
+impl Snapshot {
+    fn may_follow(&self, before: &Self) -> bool {
+        if self.epoch != before.epoch {
+            return self.epoch > before.epoch;
+        }
+        // The role changes only with the leader epoch. A follower may truncate; a leader takes nothing back.
+        let Some(partition_epoch) = before.partition_epoch else { return self.partition_epoch.is_none() };
+        let has_kept_offsets = self.offsets.start >= before.offsets.start
+            && self.offsets.high_watermark >= before.offsets.high_watermark
+            && self.offsets.end >= before.offsets.end;
+        // An empty copy that starts inside its first batch restarts at that batch's base offset.
+        let may_restart = before.is_copying && before.offsets.start == before.offsets.end;
+        self.partition_epoch >= Some(partition_epoch) && (has_kept_offsets || may_restart)
+    }
+}
+
 /// The guard of a partition's lock. On release it queues any flush that the log needs, so that no append path can
 /// forget to.
 pub(super) struct Locked<'a> {
@@ -63,11 +105,25 @@ pub(super) struct Locked<'a> {
     held: MutexGuard<'a, PartitionState>,
     /// The state was borrowed mutably.
     is_touched: bool,
+    /// The state before that, in debug builds.
+    before: Option<Snapshot>,
 }
 
 impl<'a> Locked<'a> {
     pub(super) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
-        Self { partition, held, is_touched: false }
+        Self { partition, held, is_touched: false, before: None }
+    }
+
+    /// Every change of a partition ends here.
+    fn check_change(&self, before: &Snapshot) {
+        let id = self.partition.id();
+        let after = self.held.snapshot();
+        debug_assert!(after.may_follow(before), "{id} went from {before:?} to {after:?}");
+        debug_assert_eq!(after.epoch, self.partition.leader_epoch(), "the leader epoch of {id}");
+        debug_assert!(after.offsets.high_watermark <= after.offsets.end, "{id}: {after:?}");
+        if let Role::Follower(following) = self.held.role {
+            debug_assert_ne!(following.leader, self.partition.context().node(), "{id} follows itself");
+        }
     }
 
     /// Closes the log's files if too many are open, without marking it as modified.
@@ -78,6 +134,9 @@ impl<'a> Locked<'a> {
 
 impl Drop for Locked<'_> {
     fn drop(&mut self) {
+        if let Some(before) = self.before.as_ref().filter(|_| cfg!(debug_assertions)) {
+            self.check_change(before);
+        }
         if self.is_touched {
             self.partition.context().touch();
         }
@@ -97,7 +156,37 @@ impl Deref for Locked<'_> {
 
 impl DerefMut for Locked<'_> {
     fn deref_mut(&mut self) -> &mut PartitionState {
+        if cfg!(debug_assertions) && !self.is_touched {
+            self.before = Some(self.held.snapshot());
+        }
         self.is_touched = true;
         &mut self.held
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_types::Offset;
+
+    use super::*;
+
+    fn snapshot(epoch: i32, partition_epoch: Option<i32>, end: i64) -> Snapshot {
+        let end = Offset(end);
+        let offsets = LogOffsets { start: Offset::ZERO, end, held: end, high_watermark: end };
+        Snapshot { epoch: LeaderEpoch(epoch), partition_epoch, is_copying: false, offsets }
+    }
+
+    #[test]
+    fn a_leader_truncates_or_resigns_only_in_a_later_epoch() {
+        let leader = snapshot(3, Some(7), 10);
+        for allowed in [snapshot(3, Some(8), 11), snapshot(4, None, 5)] {
+            assert!(allowed.may_follow(&leader), "{allowed:?}");
+        }
+        for wrong in
+            [snapshot(3, Some(7), 9), snapshot(3, Some(6), 10), snapshot(3, None, 10), snapshot(2, None, 10)]
+        {
+            assert!(!wrong.may_follow(&leader), "{wrong:?}");
+        }
+        assert!(snapshot(3, None, 5).may_follow(&snapshot(3, None, 10)));
     }
 }

@@ -83,6 +83,21 @@ impl Offsets {
                 self.pending.retain(|_, groups| !groups.is_empty());
             }
         }
+        if cfg!(debug_assertions) {
+            self.check(key);
+        }
+    }
+
+    /// A group expires once it has no entry, so no entry may be empty. The next commit must sort after this one.
+    fn check(&self, key: &OffsetCommitKey) {
+        let Some(topics) = self.groups.get(&key.group) else { return };
+        debug_assert!(
+            !topics.is_empty() && topics.get(&key.topic).is_none_or(|partitions| !partitions.is_empty()),
+            "{} has an entry without offsets",
+            key.group
+        );
+        let committed = self.get(&key.group, &key.topic, key.partition);
+        debug_assert!(committed.is_none_or(|committed| committed.record_offset <= self.last_position));
     }
 
     /// Stores an offset until its transaction commits or aborts.

@@ -33,6 +33,7 @@ mod api;
 mod end_txn;
 mod errors;
 mod init_producer_id;
+mod invariants;
 mod listing;
 mod log;
 mod markers;

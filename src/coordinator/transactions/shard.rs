@@ -132,6 +132,9 @@ impl Shard {
         self.record_clocks(&context);
         let mut step = Step { context, effects: Effects::default() };
         act(&mut self.state, &mut step);
+        if cfg!(debug_assertions) {
+            self.state.check_written(&step.effects.records);
+        }
         step.effects
     }
 }

@@ -63,6 +63,9 @@ impl Step<'_> {
 impl State {
     /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, id: &Str, transaction: Option<Transaction>) {
+        if cfg!(debug_assertions) {
+            self.check_change(id, transaction.as_ref());
+        }
         let record = TransactionRecord::new(id.detached(), transaction, step.transaction_version());
         self.apply(&record);
         step.effects.records.push(record);

@@ -41,7 +41,7 @@ pub struct MirrorLog {
 }
 
 impl PartitionState {
-    pub(super) fn mirror_state(&self) -> MirrorState {
+    pub(crate) fn mirror_state(&self) -> MirrorState {
         self.mirror.as_ref().map_or(MirrorState::Ordinary, Mirror::state)
     }
 }

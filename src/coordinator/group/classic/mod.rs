@@ -8,6 +8,7 @@
 //!                      +-------------------------------------+------------------------+
 //! ```
 
+mod invariants;
 mod join;
 mod members;
 mod rebalance;

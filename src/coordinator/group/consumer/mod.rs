@@ -28,6 +28,7 @@ mod consumer_protocol;
 mod conversion;
 mod describe;
 mod heartbeat;
+mod invariants;
 mod leaving;
 mod member;
 mod offset_checks;

@@ -17,6 +17,7 @@
 
 mod describe;
 mod heartbeat;
+mod invariants;
 mod offsets;
 mod partition_metadata;
 mod records;

@@ -25,6 +25,7 @@
 mod assignor;
 mod describe;
 mod heartbeat;
+mod invariants;
 mod leaving;
 mod member;
 mod offset_checks;

@@ -35,6 +35,9 @@ impl State {
 impl StreamsGroup {
     /// Applies a record and queues it for the log.
     pub(super) fn write(&mut self, step: &mut Step<'_>, record: GroupRecord) {
+        if cfg!(debug_assertions) {
+            self.check_change(&record);
+        }
         self.apply(&record);
         step.effects.records.push(record);
     }

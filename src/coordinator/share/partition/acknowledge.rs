@@ -104,27 +104,31 @@ impl SharePartition {
         acknowledgements: &[Acknowledgement],
         context: ShareContext<'_>,
     ) -> Result<(), AcknowledgeError> {
-        let start = self.start_offset();
-        for ack in acknowledgements.iter().filter(|ack| ack.last >= start) {
-            self.check(member, Acknowledgement { first: ack.first.max(start), ..*ack }, context)?;
-        }
-        for ack in acknowledgements {
-            for mut run in self.window.take(ack.first, ack.last) {
-                match ack.verdict {
-                    AcknowledgeType::Gap => self.finish(&run, DeliveryState::Archived),
-                    AcknowledgeType::Accept => self.finish(&run, DeliveryState::Acknowledged),
-                    AcknowledgeType::Release => self.release(run, context),
-                    AcknowledgeType::Reject => self.archive_or_dead_letter(run, Cause::Rejected, context),
-                    AcknowledgeType::Renew => {
-                        if let State::Acquired(lock) = &mut run.state {
-                            lock.until_ms = context.lock_end_ms();
+        self.checked(|partition| {
+            let start = partition.start_offset();
+            for ack in acknowledgements.iter().filter(|ack| ack.last >= start) {
+                partition.check(member, Acknowledgement { first: ack.first.max(start), ..*ack }, context)?;
+            }
+            for ack in acknowledgements {
+                for mut run in partition.window.take(ack.first, ack.last) {
+                    match ack.verdict {
+                        AcknowledgeType::Gap => partition.finish(&run, DeliveryState::Archived),
+                        AcknowledgeType::Accept => partition.finish(&run, DeliveryState::Acknowledged),
+                        AcknowledgeType::Release => partition.release(run, context),
+                        AcknowledgeType::Reject => {
+                            partition.archive_or_dead_letter(run, Cause::Rejected, context)
                         }
-                        self.window.put(run);
+                        AcknowledgeType::Renew => {
+                            if let State::Acquired(lock) = &mut run.state {
+                                lock.until_ms = context.lock_end_ms();
+                            }
+                            partition.window.put(run);
+                        }
                     }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn check(

@@ -82,18 +82,20 @@ impl SharePartition {
         request: AcquireRequest<'_>,
         context: ShareContext<'_>,
     ) -> Acquisition {
-        self.has_delayed |= context.delays;
-        self.follow_log_start(log.start_offset());
-        let mut has_more = self.rescan_delays(log);
-        has_more |= self.admit(log, request, context);
-        let count_before = self.window.count();
-        let records = self.lock_available(log, request, context);
-        // Archiving offsets without records has freed capacity.
-        has_more |= self.window.count() < count_before;
-        // A record that is already due waits for capacity, not for time.
-        let due_ms = self.delays.next_due_ms().filter(|due_ms| *due_ms > context.due_until_ms());
-        let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(context.due_until_ms()));
-        Acquisition { records, again_after_ms: if has_more { Some(0) } else { due_after_ms } }
+        self.checked(|partition| {
+            partition.has_delayed |= context.delays;
+            partition.follow_log_start(log.start_offset());
+            let mut has_more = partition.rescan_delays(log);
+            has_more |= partition.admit(log, request, context);
+            let count_before = partition.window.count();
+            let records = partition.lock_available(log, request, context);
+            // Archiving offsets without records has freed capacity.
+            has_more |= partition.window.count() < count_before;
+            // A record that is already due waits for capacity, not for time.
+            let due_ms = partition.delays.next_due_ms().filter(|due_ms| *due_ms > context.due_until_ms());
+            let due_after_ms = due_ms.map(|due_ms| due_ms.saturating_sub(context.due_until_ms()));
+            Acquisition { records, again_after_ms: if has_more { Some(0) } else { due_after_ms } }
+        })
     }
 
     /// Archives the records below the log start offset. Members may still acknowledge those they have acquired.

@@ -125,26 +125,32 @@ impl SharePartition {
 
     /// Releases the records whose locks have expired; `true` if there were any.
     pub fn expire_locks(&mut self, context: ShareContext<'_>) -> bool {
-        let expired = self
-            .window
-            .take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= context.now.timer_ms));
-        let has_any = !expired.is_empty();
-        expired.into_iter().for_each(|run| self.release(run, context));
-        has_any
+        self.checked(|partition| {
+            let expired = partition
+                .window
+                .take_where(|run| run.lock().is_some_and(|lock| lock.until_ms <= context.now.timer_ms));
+            let has_any = !expired.is_empty();
+            expired.into_iter().for_each(|run| partition.release(run, context));
+            has_any
+        })
     }
 
     /// Releases all records of a member whose share session has ended.
     pub fn release_member(&mut self, member: &str, context: ShareContext<'_>) {
-        for run in self.window.take_where(|run| run.is_held_by(member)) {
-            self.release(run, context);
-        }
+        self.checked(|partition| {
+            for run in partition.window.take_where(|run| run.is_held_by(member)) {
+                partition.release(run, context);
+            }
+        });
     }
 
     /// Releases a member's records without counting the delivery, which the stored counts do not include yet.
     pub fn release_member_uncounted(&mut self, member: &str) {
-        for run in self.window.take_where(|run| run.is_held_by(member)) {
-            self.change(Run { delivery_count: run.delivery_count - 1, ..run }, State::Available);
-        }
+        self.checked(|partition| {
+            for run in partition.window.take_where(|run| run.is_held_by(member)) {
+                partition.change(Run { delivery_count: run.delivery_count - 1, ..run }, State::Available);
+            }
+        });
     }
 
     /// The records whose Archiving state the share coordinator has stored. Call it between two writes.
@@ -161,12 +167,14 @@ impl SharePartition {
 
     /// Archives records whose dead letters were written or abandoned.
     pub fn archive(&mut self, offsets: &RangeInclusive<i64>) {
-        for run in self.window.take(*offsets.start(), *offsets.end()) {
-            match run.state {
-                State::Archiving(_) => self.finish(&run, DeliveryState::Archived),
-                _ => self.window.put(run),
+        self.checked(|partition| {
+            for run in partition.window.take(*offsets.start(), *offsets.end()) {
+                match run.state {
+                    State::Archiving(_) => partition.finish(&run, DeliveryState::Archived),
+                    _ => partition.window.put(run),
+                }
             }
-        }
+        });
     }
 
     /// The records that are acquired, were delivered before, or are delayed.
@@ -193,6 +201,27 @@ impl SharePartition {
             delayed: self.delays.count(),
             next_due_ms: self.delays.next_due_ms(),
         }
+    }
+
+    /// Every change of the records' states goes through this, so that debug builds check its result.
+    fn checked<T>(&mut self, change: impl FnOnce(&mut Self) -> T) -> T {
+        if !cfg!(debug_assertions) {
+            return change(self);
+        }
+        let start_before = self.start_offset();
+        let end_before = self.end;
+        let result = change(self);
+        let start = self.start_offset();
+        assert!(start >= start_before, "finished records from {start} on are unfinished again");
+        assert!(self.end >= end_before, "the records from {} on would be scanned again", self.end);
+        let last = self.window.last_offset();
+        assert!(last.max(self.delays.first_offset()) < Some(self.end), "a record was not scanned");
+        let count = self.window.count();
+        assert!(
+            last.map_or(count == 0, |last| (1..=last - start + 1).contains(&count)),
+            "the window counts {count} records from {start} to {last:?}"
+        );
+        result
     }
 
     fn release(&mut self, run: Run, context: ShareContext<'_>) {

@@ -74,6 +74,10 @@ impl Window {
         self.count
     }
 
+    pub(super) fn last_offset(&self) -> Option<i64> {
+        self.runs.last_key_value().map(|(last, _)| *last)
+    }
+
     /// In the order of offsets.
     pub(super) fn runs(&self) -> impl Iterator<Item = &Run> {
         self.runs.values()
@@ -96,6 +100,8 @@ impl Window {
 
     /// The run must not overlap an existing one.
     pub(super) fn put(&mut self, mut run: Run) {
+        debug_assert!(run.first <= run.last, "{run:?} is empty");
+        debug_assert!(self.within(run.first, run.last).next().is_none(), "{run:?} is in the window already");
         self.count += run.count();
         let before = run.first - 1;
         if let Some(joined) = self.runs.get(&before).filter(|before| before.is_continued_by(&run)) {

@@ -101,7 +101,11 @@ impl Shard {
             Ok(change) => change.map(|change| StateRecord { key: key.clone(), change }),
             Err(refusal) => return (None, Err(refusal)),
         };
+        let before = self.state(&key).filter(|_| cfg!(debug_assertions)).map(State::without_batches);
         self.apply_all(context, record.as_slice());
+        if let Some((before, after)) = before.zip(self.state(&key)).filter(|_| record.is_some()) {
+            check_change(operation, &before, after);
+        }
         let Some(entry) = self.entries.get_mut(&key) else { return (record, Ok(State::default())) };
         entry.sequence = entry.sequence.max(sequence);
         if operation == Operation::Initialize && record.is_some() {
@@ -264,6 +268,21 @@ impl Entry {
         let snapshot_epoch = self.snapshot_epoch.wrapping_add(1);
         Change::Snapshot { snapshot_epoch, created_ms, written_ms: context.now.wall_ms, state }
     }
+}
+
+fn check_change(operation: Operation, before: &State, after: &State) {
+    let Progress { state_epoch, start_offset, batches, .. } = &after.progress;
+    debug_assert!(after.leader_epoch >= before.leader_epoch, "the leader epoch decreases: {after:?}");
+    debug_assert!(*state_epoch >= before.progress.state_epoch, "the state epoch decreases: {after:?}");
+    debug_assert!(
+        operation == Operation::Initialize || *start_offset >= before.progress.start_offset,
+        "the start offset decreases: {after:?}"
+    );
+    debug_assert!(
+        batches.first().is_none_or(|batch| batch.first >= *start_offset)
+            && batches.is_sorted_by(|batch, next| batch.last < next.first),
+        "the batches are out of order: {after:?}"
+    );
 }
 
 /// In updates from older Kafka versions, -1 means an unchanged leader epoch or start offset.
