@@ -77,8 +77,8 @@ fn read_log(log: &LogReader) {
     let _ = (log.topic_id(), log.leader_epochs(), log.segments(), log.size_bytes());
     let _ = (log.offset_for_timestamp(1), log.max_timestamp());
     let (Ok(start), Ok(end)) = (log.log_start_offset(), log.log_end_offset()) else { return };
-    let _ = log.aborted_transactions(start, end);
-    let mut cursor = log.cursor(start);
+    let _ = log.last_stable_offset(end);
+    let mut cursor = log.cursor(start).checking_segments();
     let mut left = 1_000;
     while let Ok(Some(_)) = cursor.read(1 << 16, Offset(i64::MAX)) {
         left -= 1;

@@ -125,7 +125,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let exit = printing.run(output, |reader, printer| {
         printer.key = Some(search.key.clone());
         let (partitions, hint) = partitions(&search, reader, printer)?;
-        let spans = visible_spans(partitions, reader)?;
+        let spans = reader.stable_spans(partitions, &Range::default())?;
         let tombstone = if args.all {
             if printing.is_for_people {
                 printer.layout = Some(View::new(&spans, false, ColorChoice::Auto).into_layout());
@@ -207,26 +207,7 @@ fn partitions(
             found[0]
         );
     }
-    if let Source::Directory { directory, .. } = &reader.source {
-        directory.warn_of_remote(&found, reader.output)?;
-    }
     Ok((found, described))
-}
-
-/// Warns of the partitions that end early because of an open transaction.
-fn visible_spans(partitions: Vec<TopicPartition>, reader: &mut Reader<'_>) -> anyhow::Result<Vec<Span>> {
-    // Looked up first, so that records written in the meantime do not appear to be withheld.
-    let ends = reader.runtime.block_on(reader.source.high_watermarks(&partitions))?;
-    let spans = reader.runtime.block_on(reader.source.stable_spans(partitions, &Range::default()))?;
-    for Span { partition, latest, .. } in &spans {
-        if ends.get(partition).copied().flatten().is_some_and(|end| *latest < end) {
-            reader.output.warn(format_args!(
-                "{partition}: an open transaction hides the records from offset {latest} on, which may have a newer \
-                 value; '--uncommitted' includes them"
-            ));
-        }
-    }
-    Ok(spans)
 }
 
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.

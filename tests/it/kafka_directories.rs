@@ -78,12 +78,21 @@ fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
     const WORD: &str = "tiered-0: records before offset 30 are in remote storage";
     let copy = copy_of("tiered");
     let before = state_of(copy.path());
-    for reads in
-        [&["consume", "tiered", "-e"][..], &["offsets", "get", "tiered"], &["topics", "describe", "tiered"]]
-    {
+    for (line, code) in [
+        ("consume tiered -e", 1),
+        ("consume tiered -o 29:30", 1),
+        ("consume tiered --skip-damaged", 1),
+        ("consume tiered -e -o @2020-01-01", 1),
+        ("tail tiered -e", 1),
+        ("get tiered key", 1),
+        ("offsets get tiered", 0),
+        ("topics describe tiered", 0),
+    ] {
+        let reads: &[&str] = &line.split(' ').collect::<Vec<_>>();
         let said = on(copy.path(), reads);
-        assert!(said.code == Some(0) && said.err.matches(WORD).count() == 1, "{said:?}");
+        assert!(said.code == Some(code) && said.err.matches(WORD).count() == 1, "{line}: {said:?}");
     }
+    assert_eq!(on(copy.path(), &["consume", "tiered", "-e", "-o", "30"]).err, "");
     let said = on(copy.path(), &["consume", "plain", "-e"]);
     assert_eq!((said.out.as_str(), said.err.as_str()), ("v0\nv1\nv2\n", ""));
     assert!(state_of(copy.path()) == before);

@@ -4,8 +4,11 @@
 //! severe into the exit code, so no command that reads a directory can exit with 0 after seeing damage.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
 
 use klamm_storage::{Damage, DamageKind};
+use klamm_types::Offset;
 use parking_lot::Mutex;
 
 use crate::exit::Exit;
@@ -42,6 +45,25 @@ impl Finding {
             DamageKind::Truncated | DamageKind::Corrupt => Severity::Failure,
         };
         Self::new(severity, damage.to_string())
+    }
+
+    /// For a read that needs the offsets that are in remote storage; `None` if there are none.
+    pub(super) fn of_remote(offsets: &Range<Offset>) -> Option<Self> {
+        let text = format!(
+            "records before offset {} are in remote storage, which klamm does not read: use a broker, with -b",
+            offsets.end
+        );
+        (!offsets.is_empty()).then(|| Self::new(Severity::Failure, text))
+    }
+
+    /// For a read that ends at the open transaction that starts at `offset`, in the log directory `dir` or in a cluster.
+    pub fn of_open_transaction(offset: Offset, dir: Option<&Path>) -> Self {
+        let flag = dir.map(|dir| format!(" -d {}", dir.display())).unwrap_or_default();
+        let text = format!(
+            "an open transaction hides the records from offset {offset} on; '--uncommitted' includes them. If its \
+             writer is gone, 'klamm transactions list{flag}' names it, and 'klamm transactions terminate' aborts it"
+        );
+        Self::new(Severity::Warning, text)
     }
 
     /// Prefixes the text with what the finding means for the command.

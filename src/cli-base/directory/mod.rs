@@ -30,8 +30,7 @@ pub use findings::{Finding, Severity, with_findings};
 use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
-use klamm_record::{BatchError, BatchHeader};
-use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
+use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{
     Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, RealDisk, StorageError,
 };
@@ -176,7 +175,7 @@ impl Directory {
         }
     }
 
-    /// Warns about partitions whose older records Kafka has moved to remote storage, which klamm cannot read.
+    /// Warns about partitions whose older records Kafka has moved to remote storage, for commands that print no records.
     pub fn warn_of_remote<'a>(
         &self,
         partitions: impl IntoIterator<Item = &'a TopicPartition>,
@@ -185,12 +184,8 @@ impl Directory {
         let Some(image) = &self.image else { return Ok(()) };
         for partition in partitions.into_iter().filter(|it| image.is_tiered(it.topic.as_str())) {
             let Some(log) = self.log(partition)? else { continue };
-            let first = log.log_start_offset()?;
-            let starts = self.reader.checkpoint(LOG_START_OFFSET_FILE)?;
-            if starts.get(partition).is_none_or(|start| *start < first) && first > Offset::ZERO {
-                output.warn(format_args!(
-                    "{partition}: records before offset {first} are in remote storage, which klamm does not read yet"
-                ));
+            if let Some(finding) = Finding::of_remote(&log.remote_offsets()?) {
+                output.warn(format_args!("{partition}: {}", finding.text));
             }
         }
         Ok(())
@@ -347,7 +342,7 @@ impl Directory {
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
         let log = log.with_context(|| self.absence(partition).text)?;
-        // The checkpoint is optional, because the batches carry their epochs too.
+        // The checkpoint is optional, and a running broker writes a new epoch to it only at its first flush.
         let epochs = log.leader_epochs().unwrap_or_default();
         let end = self.end_offset(partition, &log)?;
         let known = |offset: Offset, epoch: Option<LeaderEpoch>, timestamp_ms: Option<i64>| FoundOffset {
@@ -359,11 +354,11 @@ impl Directory {
             EARLIEST => {
                 let start = log.log_start_offset()?;
                 let listed = epochs.iter().rev().find(|(_, from)| *from <= start).map(|(epoch, _)| *epoch);
-                return Ok(known(start, epoch_of_batch_at(&log, start)?.or(listed), None));
+                return Ok(known(start, log.epoch_at(start)?.or(listed), None));
             }
             LATEST => {
                 let listed = epochs.last().map(|(epoch, _)| *epoch);
-                return Ok(known(end, listed.max(epoch_of_batch_at(&log, end + (-1))?), None));
+                return Ok(known(end, listed.max(log.epoch_at(end + (-1))?), None));
             }
             MAX_TIMESTAMP => log.max_timestamp()?,
             time => log.offset_for_timestamp(time)?,
@@ -372,6 +367,10 @@ impl Directory {
         // Records that are missing just before this one may have been the correct result.
         let result = found.map_or(end, |found| found.offset);
         let is_before = |damage: &&Damage| (damage.offsets.start..=damage.offsets.end).contains(&result);
+        let remote = log.remote_offsets()?;
+        if let Some(finding) = Finding::of_remote(&remote).filter(|_| result <= remote.end) {
+            finding.about(&partition.to_string()).report();
+        }
         let mut damage = log.damage_from(Offset::ZERO)?;
         if self.salvage.is_some() && result > log.log_start_offset()? {
             // The lookup has skipped corrupt batches too.
@@ -496,20 +495,5 @@ fn view_of(described: DescribedConfig) -> ConfigView {
         sensitive: described.is_sensitive,
         synonyms: synonyms.collect(),
         documentation: Some(described.documentation),
-    }
-}
-
-/// The leader epoch of the batch that contains `offset`. A running broker checkpoints a new epoch only at its first
-/// flush.
-fn epoch_of_batch_at(log: &LogReader, offset: Offset) -> anyhow::Result<Option<LeaderEpoch>> {
-    let bytes = match log.cursor(offset).read(1, Offset(i64::MAX)) {
-        // The damage is reported when those records are read.
-        Err(StorageError::Damaged(_)) => None,
-        read => read?,
-    };
-    match bytes.as_deref().map(BatchHeader::parse).transpose() {
-        // Message formats before Kafka 0.11 have no epoch.
-        Err(BatchError::OldMagic { .. }) => Ok(None),
-        header => Ok(header?.map(|header| header.leader_epoch)),
     }
 }

@@ -64,7 +64,7 @@ impl PartitionReader {
             directory: Arc::clone(directory),
             topic: assignment.partition.topic.as_str().into(),
             topic_id: log.topic_id().ok().flatten(),
-            cursor: log.cursor(Offset(assignment.start)),
+            cursor: log.cursor(Offset(assignment.start)).checking_segments(),
             log,
             position: assignment.start,
             read_bytes,
@@ -138,6 +138,15 @@ impl PartitionReader {
 
     fn check_start(&mut self) {
         self.stage = Stage::Reading;
+        if let Ok(remote) = self.log.remote_offsets()
+            && self.position < remote.end.0
+            && self.assignment.end.is_none_or(|end| self.position < end)
+            && let Some(finding) = Finding::of_remote(&remote)
+        {
+            self.notices.push_back(finding);
+            self.position = remote.end.0;
+            self.cursor.seek(remote.end);
+        }
         if self.log.log_start_offset().is_ok_and(|start| self.position <= start.0) {
             // Outside its log directory, a trimmed log begins before its first leader epoch, and has lost nothing.
             let is_loss = |damage: &Damage| {
@@ -161,7 +170,7 @@ impl PartitionReader {
     }
 
     fn note_damage(&mut self, damage: &Damage) {
-        if self.directory.skips_damage() {
+        if self.directory.skips_damage() && damage.kind != DamageKind::Possible {
             self.omissions.add_lost(&damage.offsets);
         }
         let whole = self.whole_gap(damage);

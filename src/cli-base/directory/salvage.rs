@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, bail};
 use klamm_log_reader::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
-use klamm_log_reader::{LogReader, LoneSegment};
+use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
@@ -19,7 +19,7 @@ use klamm_storage::{Damage, DamageKind, DirKind, Disk as _, PartitionDir, RealDi
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
-use super::chosen::ChosenSegments;
+use super::chosen::{ChosenSegments, log_of_segments};
 use super::{Directory, Finding, Severity, copy_of_stream, require_log_directory};
 use crate::exit::{in_one_line, usage};
 use crate::partitions::no_such_topic;
@@ -59,19 +59,13 @@ impl Salvage {
         if let Some(outcomes) = known.get() {
             return Ok(outcomes.of(header));
         }
-        let whole = self.chosen.get(partition).and_then(|chosen| chosen.whole.as_ref());
-        let outcomes = whole.unwrap_or(log).transaction_outcomes()?;
+        let whole = self.chosen.get(partition).map(|chosen| &chosen.whole);
+        let outcomes = whole.unwrap_or(log).transaction_outcomes(&*RealDisk::new())?;
         Ok(known.get_or_init(|| outcomes).of(header))
     }
 
     fn add(&mut self, partition: TopicPartition, log: LogReader) -> anyhow::Result<()> {
-        let mut log = log.for_salvage()?;
-        if log.infer_policy()? {
-            let text = format!(
-                "{partition}: the log appears to be compacted, so gaps in its offsets are not reported"
-            );
-            Finding::new(Severity::Warning, text).report();
-        }
+        let log = log.for_salvage()?;
         match self.logs.entry(partition) {
             Entry::Vacant(place) => _ = place.insert((log, OnceLock::new())),
             Entry::Occupied(other) => {
@@ -160,8 +154,7 @@ impl Directory {
             let partition =
                 named(&folder).filter(|_| !is_piped).map_or_else(|| unnamed.clone(), |it| it.partition);
             salvage.chosen.insert(partition.clone(), ChosenSegments::new(&folder, &partition, &segments)?);
-            salvage
-                .add(partition.clone(), LogReader::detached(RealDisk::new(), &folder, partition, segments))?;
+            salvage.add(partition.clone(), log_of_segments(&folder, &partition, segments))?;
         }
         let mut topics: Vec<TopicName> =
             salvage.logs.keys().map(|partition| partition.topic.clone()).collect();
@@ -196,8 +189,12 @@ impl Directory {
     /// A salvage omits the advice to repair, which needs a whole, writable log directory.
     pub(super) fn finding_of(&self, damage: &Damage) -> Finding {
         let Some(salvage) = &self.salvage else { return Finding::of(damage) };
-        let is_fatal = damage.kind == DamageKind::Corrupt && !salvage.skips_damage;
-        Finding::new(if is_fatal { Severity::Failure } else { Severity::Damage }, damage.description())
+        let severity = match damage.kind {
+            DamageKind::Possible => Severity::Warning,
+            DamageKind::Corrupt if !salvage.skips_damage => Severity::Failure,
+            _ => Severity::Damage,
+        };
+        Finding::new(severity, damage.description())
     }
 }
 
@@ -222,8 +219,10 @@ fn log_of_folder(whole: Option<&Directory>, folder: &Path, partition: &TopicPart
         Finding::new(Severity::Warning, in_one_line(&error)).about("deleted records may be printed").report();
         None
     });
-    log.flatten()
-        .unwrap_or_else(|| LogReader::detached(RealDisk::new(), folder, partition.clone(), BTreeMap::new()))
+    log.flatten().unwrap_or_else(|| {
+        let source = Arc::new(PartitionFiles::new(RealDisk::new(), folder));
+        LogReader::detached(RealDisk::new(), source, partition.clone())
+    })
 }
 
 fn require_segments(folder: &Path) -> anyhow::Result<()> {

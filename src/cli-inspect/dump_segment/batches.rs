@@ -6,6 +6,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
+use klamm_storage::DamageKind;
 use klamm_storage::disk::DiskFile;
 use klamm_types::Offset;
 
@@ -21,6 +22,17 @@ pub(super) fn log(
     following: &[Target],
     coverage: &mut Coverage,
 ) -> Result<(), DumpError> {
+    if let Some(damage) = coverage.foreign_segment(target) {
+        let what = format!("{target}: {}", damage.why);
+        if damage.kind == DamageKind::Possible {
+            dump.output.warn(what);
+        } else if dump.restore.is_some() {
+            dump.damage(format_args!("{what}. Its records are skipped; --print-data-log shows them"));
+            return Ok(());
+        } else {
+            dump.damage(format_args!("{what}"));
+        }
+    }
     let file = target.open(&*dump.disk)?;
     let mut walk =
         LogWalk::new(&*file, first_position(dump, target, &*file), dump.max_bytes.unwrap_or(u64::MAX))?;
@@ -100,6 +112,9 @@ impl Log<'_, '_> {
 
     fn unreadable(&mut self, bytes: &Unreadable, file: &dyn DiskFile) -> Result<(), DumpError> {
         let (target, end) = (self.target, bytes.position + bytes.count);
+        if target.is_preallocated(&self.dump.disk, file, bytes) {
+            return Ok(());
+        }
         if bytes.is_torn() && self.dump.max_bytes.is_none() {
             self.dump.lines.trailing(self.dump.output, target, bytes.count).map_err(DumpError::Output)?;
         }

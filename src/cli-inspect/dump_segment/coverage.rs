@@ -8,15 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
-use klamm_log_reader::LogReader;
 use klamm_log_reader::inspect::{Content, OffsetIndexFile, Runs, first_intact};
-use klamm_log_reader::verify::{
-    Compaction, DirectoryInfo, KnownMetadata, Severity, State, is_log_directory, state_of,
+use klamm_log_reader::verify::{DirectoryInfo, KnownMetadata, Severity, compaction_state, is_log_directory};
+use klamm_log_reader::{
+    CleanupPolicy, DirectoryReader, GapCause, GapDetector, GapVerdict, LogReader, PartitionFiles,
+    SegmentFile, State, state_of,
 };
 use klamm_record::BatchHeader;
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_storage::{DirKind, PartitionDir};
+use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::lines::Target;
@@ -27,7 +28,6 @@ const RESTORE: &str = "restore them from a backup or another replica";
 #[derive(Debug, Default)]
 pub(super) struct LogSummary {
     offsets: Runs,
-    shows_compaction: bool,
     /// Compaction never leaves such a record.
     pub(super) has_record_without_key: bool,
     pub(super) is_damaged: bool,
@@ -36,7 +36,6 @@ pub(super) struct LogSummary {
 impl LogSummary {
     pub(super) fn batch(&mut self, header: &BatchHeader) {
         self.offsets.add(header.base_offset..header.next_offset());
-        self.shows_compaction |= Compaction::shows_in(header);
     }
 
     /// Records an intact legacy message, of which only the last offset is known.
@@ -60,6 +59,7 @@ pub(super) struct SegmentDirectory {
     others: BTreeSet<PathBuf>,
     dumped: BTreeMap<Offset, LogSummary>,
     offsets: Runs,
+    log: OnceCell<(LogReader, Vec<SegmentFile>)>,
 }
 
 impl SegmentDirectory {
@@ -123,12 +123,24 @@ impl Coverage {
             && state_of(&*self.disk, &target.folder().join("..")).is_ok_and(|state| state == State::Running)
     }
 
+    /// Reports a segment that is from another log, or may be.
+    pub(super) fn foreign_segment(&self, target: &Target) -> Option<Damage> {
+        let (folder, base) = self.partition_dir_of(target)?;
+        let (log, segments) = folder.log.get_or_init(|| {
+            let log = log_in(&self.disk, target.folder());
+            let segments = log.segments().unwrap_or_default();
+            (log, segments)
+        });
+        let slot = segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
+        log.foreign_segment(segments, slot).ok()?
+    }
+
     /// Whether the enclosing log directory shows that the segment's topic is compacted.
     pub(super) fn is_compacted(&self, target: &Target) -> bool {
         let directory = Directory::read(&self.disk, &target.folder().join(".."));
         let (facts, known) =
             (directory.as_ref().map(|it| &it.facts), directory.as_ref().and_then(Directory::known));
-        Compaction::of(target.partition.as_ref(), facts, known).is_compacted == Some(true)
+        compaction_state(target.partition.as_ref(), facts, known).is_compacted()
     }
 
     /// Adds the summary of a log that was read to its end.
@@ -167,6 +179,17 @@ impl Coverage {
 }
 
 type Finding = (Severity, String);
+
+/// The log in `path`, with the checkpoints of its log directory if it is in one.
+fn log_in(disk: &Arc<dyn Disk>, path: &Path) -> LogReader {
+    let path = path.join(".");
+    let in_log_directory = || {
+        let named = PartitionDir::parse(&std::path::absolute(&path).ok()?)
+            .filter(|it| it.kind == DirKind::Current)?;
+        DirectoryReader::open(Arc::clone(disk), named.path.parent()?).ok()?.log(&named.partition).ok()?
+    };
+    in_log_directory().unwrap_or_else(|| LogReader::in_dir(Arc::clone(disk), &path))
+}
 
 struct Directory {
     disk: Arc<dyn Disk>,
@@ -217,12 +240,15 @@ struct Check<'a> {
 impl Check<'_> {
     fn run(&self) -> Vec<Finding> {
         let (mut findings, mut reported) = (Vec::new(), Runs::default());
-        let mut missing = self.gaps();
+        let mut missing = self.gaps().unwrap_or_else(|error| {
+            findings.push((Severity::Damage, format!("the gaps in the offsets cannot be checked: {error}")));
+            Vec::new()
+        });
         // If the log directory is in use, files change while they are read.
         let is_settled = self.folder.is_whole() && self.state() != State::Running;
-        let start = if is_settled { self.start() } else { None };
-        if is_settled {
-            missing.extend(self.ends(start));
+        let log = log_in(self.disk, self.path);
+        if self.folder.is_whole() {
+            missing.extend(self.ends(&log));
         }
         for (severity, location, offsets) in missing {
             let (first, last) = (offsets.start, offsets.end + -1);
@@ -231,7 +257,7 @@ impl Check<'_> {
             reported.add(offsets);
         }
         if is_settled {
-            findings.extend(self.leftovers(start.unwrap_or(Offset::ZERO), &reported));
+            findings.extend(self.leftovers(self.start(&log), &reported));
             findings.extend(self.indexed_end().filter(|_| findings.is_empty()));
         }
         findings
@@ -250,16 +276,12 @@ impl Check<'_> {
         self.path.join(file_name(base, suffix))
     }
 
-    fn size(&self, base: Offset, suffix: Suffix) -> u64 {
-        self.disk.stat(&self.file(base, suffix)).ok().flatten().map_or(0, |stat| stat.len)
-    }
-
     fn clipped(&self, offsets: Range<Offset>) -> Range<Offset> {
         offsets.start.max(self.wanted.start)..offsets.end.min(self.wanted.end)
     }
 
     /// The offsets missing between each dumped segment's base offset and the next segment.
-    fn gaps(&self) -> Vec<(Severity, String, Range<Offset>)> {
+    fn gaps(&self) -> Result<Vec<(Severity, String, Range<Offset>)>, StorageError> {
         let Self { folder, .. } = self;
         let mut gaps = Vec::new();
         for &base in folder.dumped.keys() {
@@ -272,71 +294,58 @@ impl Check<'_> {
             }
         }
         if gaps.is_empty() {
-            return Vec::new();
+            return Ok(Vec::new());
         }
         let known = self.directory.and_then(Directory::known);
-        let compaction = Compaction::of(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
-        let is_never = compaction.is_compacted == Some(false)
-            || (compaction.is_compacted.is_none()
-                && folder.dumped.values().any(|seen| seen.has_record_without_key));
-        // If the topic may be compacted, a gap inside an undamaged segment is evidence of compaction, as is an empty
-        // segment.
-        let with_traces = gaps.iter().filter(|(base, next, _)| match next {
-            None => !folder.dumped[base].is_damaged,
-            Some(_) => compaction.is_compacted == Some(true) && self.size(*base, Suffix::Log) == 0,
-        });
-        let with_traces = with_traces.filter(|_| !is_never).map(|(base, ..)| *base);
-        let shown = folder.dumped.iter().filter(|(_, seen)| seen.shows_compaction).map(|(base, _)| *base);
-        let traces_to = with_traces
-            .chain(shown)
-            .max()
-            .map_or(Offset::ZERO, |base| folder.logs_after(base).next().unwrap_or(Offset(i64::MAX)));
-        let judge = |(base, next, gap): (Offset, Option<Offset>, Range<Offset>)| {
+        let state = compaction_state(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
+        // Files that were picked from an unknown log need not be consecutive.
+        if state.policy == CleanupPolicy::Unknown
+            && !folder.dumped.values().any(|seen| seen.has_record_without_key)
+        {
+            gaps.retain(|(base, next, _)| match next {
+                Some(next) => folder.dumped.contains_key(next),
+                None => folder.dumped[base].is_damaged,
+            });
+        }
+        let source = PartitionFiles::new(Arc::clone(self.disk), &self.path.join("."));
+        let mut detector = GapDetector::new(&source, state)?;
+        let mut lost = Vec::new();
+        for (base, next, gap) in gaps {
+            let GapVerdict::Lost { kind, cause, .. } = detector.judge(&gap)? else { continue };
             let log = self.file(base, Suffix::Log).display().to_string();
-            let Some(next) = next else { return Some((compaction.judge(gap.end, traces_to)?, log, gap)) };
-            let is_empty = self.size(base, Suffix::Log) == 0;
-            if is_empty && self.size(base, Suffix::TimeIndex) > 0 && self.state() != State::Running {
-                return Some((Severity::Damage, format!("{log} is empty, but its index is not"), gap));
-            }
-            // A single segment has too little evidence to decide.
-            if compaction.is_compacted.is_none() && !is_never && !folder.dumped.contains_key(&next) {
-                return None;
-            }
-            let next = file_name(next, Suffix::Log);
-            let location =
-                if is_empty { format!("{log} is empty") } else { format!("{log} is followed by {next}") };
-            Some((compaction.judge(gap.end, traces_to)?, location, gap))
-        };
-        gaps.into_iter().filter_map(judge).collect()
+            let location = match next {
+                _ if cause == GapCause::EmptySegment => format!("{log} is empty, but its index is not"),
+                Some(next) => format!("{log} is followed by {}", file_name(next, Suffix::Log)),
+                None => log,
+            };
+            lost.push((
+                if kind == DamageKind::Possible { Severity::Note } else { Severity::Damage },
+                location,
+                gap,
+            ));
+        }
+        Ok(lost)
     }
 
     /// The expected log start offset. Retention advances the start of the first leader epoch along with it.
-    fn start(&self) -> Option<Offset> {
+    fn start(&self, log: &LogReader) -> Offset {
         let listed = self.directory.and_then(|it| it.facts.log_start(self.partition.as_ref()?));
-        let epochs = LogReader::in_dir(Arc::clone(self.disk), &self.path.join(".")).leader_epochs();
-        listed.max(epochs.ok().and_then(|epochs| Some(epochs.first()?.1)))
+        listed.max(log.leader_epochs().ok().and_then(|epochs| Some(epochs.first()?.1))).unwrap_or_default()
     }
 
     /// The offsets missing before the first segment and after the last.
-    fn ends(&self, start: Option<Offset>) -> Vec<(Severity, String, Range<Offset>)> {
+    fn ends(&self, log: &LogReader) -> Vec<(Severity, String, Range<Offset>)> {
         let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
-        let (folder, path) = (self.folder, self.path.display());
-        let mut missing = Vec::new();
-        let mut add = |severity, location: String, offsets| {
-            let gaps = folder.offsets.gaps(self.clipped(offsets));
-            missing.extend(gaps.into_iter().map(|gap| (severity, location.clone(), gap)));
+        let is_local = |_: &Damage| {
+            directory.known().and_then(|known| known.topic(partition)).is_some_and(|it| !it.is_tiered)
         };
-        let is_local =
-            || directory.known().and_then(|known| known.topic(partition)).is_some_and(|it| !it.is_tiered);
-        if let (Some(start), Some(&first)) = (start, folder.logs.first())
-            && start < first
-            && is_local()
-        {
-            add(Severity::Damage, format!("{path} should begin with offset {start}"), start..first);
-        }
-        if let Some(flushed) = directory.facts.recovery_point(partition) {
-            let end = folder.offsets.end().max(folder.logs.last().copied()).or(start).unwrap_or(Offset::ZERO);
-            add(Severity::Damage, format!("{path} was flushed up to offset {flushed}"), end..flushed);
+        let at_start = log.damage_at_start().ok().flatten().filter(is_local);
+        let found = at_start.into_iter().chain(log.damage_at_end().ok().flatten());
+        let mut missing = Vec::new();
+        for damage in found.filter(|damage| damage.kind == DamageKind::Missing) {
+            let location = format!("{}: {}", self.path.display(), damage.why);
+            let gaps = self.folder.offsets.gaps(self.clipped(damage.offsets));
+            missing.extend(gaps.into_iter().map(|gap| (Severity::Damage, location.clone(), gap)));
         }
         missing
     }

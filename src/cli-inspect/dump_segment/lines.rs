@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
-use klamm_log_reader::inspect::Content;
+use klamm_log_reader::inspect::{Content, Unreadable};
+use klamm_log_reader::is_preallocated;
 use klamm_record::{BatchRef, LegacyMessage, RecordRef};
 use klamm_storage::disk::{Access, Disk, DiskFile};
 use klamm_types::{Offset, TopicPartition};
@@ -37,6 +38,17 @@ impl Target {
 
     pub(super) fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
         self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
+    }
+
+    /// Whether `bytes` of its open `file` are the unused space at the end of a preallocated segment.
+    pub(super) fn is_preallocated(
+        &self,
+        disk: &Arc<dyn Disk>,
+        file: &dyn DiskFile,
+        bytes: &Unreadable,
+    ) -> bool {
+        let is_unused = |next| is_preallocated(disk, &self.path, file, bytes.position, next);
+        bytes.is_tail && bytes.next_offset.is_some_and(is_unused)
     }
 
     /// The base offset, if this is a log with its original name.

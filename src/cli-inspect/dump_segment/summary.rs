@@ -11,6 +11,7 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
 use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
+use klamm_storage::DamageKind;
 use klamm_storage::disk::{Disk, RealDisk};
 use klamm_types::{ByteSize, Offset};
 use serde_json::json;
@@ -130,7 +131,7 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
     let mut is_damaged = false;
     for log in &logs {
         let segment =
-            match read(&*disk, log, &mut coverage, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
+            match read(&disk, log, &mut coverage, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
                 Ok(segment) => segment,
                 Err(error) => {
                     has_failed = true;
@@ -165,12 +166,12 @@ pub(super) fn run(paths: &[PathBuf], json: bool, output: &mut Output) -> anyhow:
 }
 
 fn read(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     log: &Target,
     coverage: &mut Coverage,
     mut advance: impl FnMut(u64),
 ) -> io::Result<Segment> {
-    let file = log.open(disk)?;
+    let file = log.open(&**disk)?;
     let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
     let location = coverage.partition_dir_of(log);
     if let Some((folder, base)) = location {
@@ -189,6 +190,7 @@ fn read(
                 }
             }
             Step::Unreadable(bytes) if bytes.is_tail && coverage.is_active(log) => {}
+            Step::Unreadable(bytes) if log.is_preallocated(disk, &*file, &bytes) => {}
             Step::Unreadable(bytes) => segment.damage.push(bytes.to_string()),
         }
     }
@@ -197,6 +199,8 @@ fn read(
     {
         segment.damage.push(format!("it begins with offset {first}, but its name says {named}"));
     }
+    let foreign = coverage.foreign_segment(log).filter(|damage| damage.kind == DamageKind::Corrupt);
+    segment.damage.extend(foreign.map(|damage| damage.why));
     seen.is_damaged = !segment.damage.is_empty();
     coverage.add(log, seen);
     Ok(segment)

@@ -10,8 +10,9 @@ use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::Content;
 use klamm_log_reader::verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
-    RegularFiles, Remedy, Severity, State, is_log_directory, partition_dir_of, state_of,
+    RegularFiles, Remedy, Severity, is_log_directory, partition_dir_of,
 };
+use klamm_log_reader::{State, state_of};
 use klamm_storage::{Disk, PartitionDir, RealDisk};
 
 use crate::verify::{metadata, workers};

@@ -8,9 +8,10 @@ use anyhow::{Context, bail};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, State, repair_checkpoints,
-    repair_directory_files, repair_partition, state_of,
+    DirectoryInfo, Finding, RegularFiles, Remedy, RepairAction, repair_checkpoints, repair_directory_files,
+    repair_partition,
 };
+use klamm_log_reader::{State, state_of};
 use klamm_storage::Disk;
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,

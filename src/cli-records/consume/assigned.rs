@@ -47,14 +47,11 @@ impl Reader<'_> {
     fn consume(&mut self, read_options: &ReadOptions, printer: &mut Printer) -> anyhow::Result<()> {
         let mut found =
             self.runtime.block_on(self.source.partitions(&read_options.topics, &read_options.partitions))?;
-        if let Source::Directory { directory, .. } = &self.source {
-            directory.warn_of_remote(&found, self.output)?;
-        }
         let mut assignments = self.take_offline(read_options, &mut found);
         if let Some(count) = read_options.tail {
             return self.tail(read_options, &found, count, printer);
         }
-        for span in self.runtime.block_on(self.source.spans(found, &read_options.range))? {
+        for span in self.spans(found, &read_options.range)? {
             let Span { partition, earliest, latest, start, end, .. } = &span;
             if start < earliest {
                 self.output.warn(format_args!(
@@ -209,7 +206,7 @@ impl Reader<'_> {
         count: usize,
         printer: &mut Printer,
     ) -> anyhow::Result<()> {
-        let spans = self.runtime.block_on(self.source.stable_spans(found.to_vec(), &Range::default()))?;
+        let spans = self.stable_spans(found.to_vec(), &Range::default())?;
         self.print_last(&spans, count, Order::Timestamp, &mut RecordPrinter::new(printer))?;
         if read_options.ends || printer.is_done() {
             return Ok(());

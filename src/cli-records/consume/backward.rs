@@ -31,6 +31,8 @@ pub(crate) struct Window {
     assignment: Assignment,
     /// No round goes below this offset.
     first: i64,
+    /// No round crosses this offset, so that remote records are asked for only if the local ones are not enough.
+    local_start: i64,
     /// The number of records selected in all rounds.
     pub(crate) selected: u64,
     /// The highest timestamp of this round.
@@ -41,14 +43,15 @@ impl Backward {
     /// The first round reads the last `reach` offsets of each span.
     pub(crate) fn new(spans: &[Span], reach: i64) -> Self {
         let window = |span: &Span| {
-            let start = span.latest.saturating_sub(reach).max(span.start);
-            let window = Window {
-                assignment: span.assignment(start, Some(span.latest)),
+            let mut window = Window {
+                assignment: span.assignment(span.latest, None),
                 first: span.start,
+                local_start: span.local_start,
                 selected: 0,
                 newest_ms: None,
             };
-            (start < span.latest).then(|| (place_of(&span.partition), window))
+            window.move_back(reach);
+            (window.assignment.start < span.latest).then(|| (place_of(&span.partition), window))
         };
         Self { windows: spans.iter().filter_map(window).collect(), reach, wants_last_only: false }
     }
@@ -118,11 +121,18 @@ impl Backward {
         self.reach = self.reach.saturating_mul(GROWTH);
         self.windows
             .retain(|place, window| window.assignment.start > window.first && needs_more(place, window));
-        for window in self.windows.values_mut() {
-            let end = window.assignment.start;
-            window.assignment.start = end.saturating_sub(size).max(window.first);
-            (window.assignment.end, window.newest_ms) = (Some(end), None);
-        }
+        self.windows.values_mut().for_each(|window| window.move_back(size));
+    }
+}
+
+impl Window {
+    /// Moves to at most `size` offsets before the current ones.
+    fn move_back(&mut self, size: i64) {
+        let end = self.assignment.start;
+        let floor = if end > self.local_start { self.first.max(self.local_start) } else { self.first };
+        self.assignment.start = end.saturating_sub(size).max(floor);
+        self.assignment.end = Some(end);
+        self.newest_ms = None;
     }
 }
 

@@ -5,15 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::Directory;
+use klamm_cli_base::directory::{Directory, Finding};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::print::Printer;
-use super::source::Source;
+use super::range::Range;
+use super::source::{Source, Span};
 use super::{Interrupt, Notices};
 
 pub(crate) struct Reader<'a> {
@@ -92,6 +93,44 @@ impl Reader<'_> {
             self.notices.fail();
             self.skipped.push(partition);
         }
+    }
+
+    /// [`Source::spans`], with a warning for each partition that an open transaction ends early. In a directory, that
+    /// shows only when the transaction is reached.
+    pub(crate) fn spans(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        range: &Range,
+    ) -> anyhow::Result<Vec<Span>> {
+        match self.source {
+            Source::Cluster { .. } => self.stable_spans(partitions, range),
+            Source::Directory { .. } => self.runtime.block_on(self.source.spans(partitions, range)),
+        }
+    }
+
+    /// [`Source::stable_spans`], with a warning for each partition that an open transaction ends early.
+    pub(crate) fn stable_spans(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        range: &Range,
+    ) -> anyhow::Result<Vec<Span>> {
+        if !self.source.is_committed_only() {
+            return self.runtime.block_on(self.source.spans(partitions, range));
+        }
+        // Looked up first, so that records written in the meantime do not appear to be withheld.
+        let ends = self.runtime.block_on(self.source.high_watermarks(&partitions))?;
+        let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
+        let dir = match &self.source {
+            Source::Cluster { .. } => None,
+            Source::Directory { directory, .. } => Some(directory.path()),
+        };
+        for span in spans.iter().filter(|span| span.end.is_none_or(|end| span.latest < end)) {
+            if ends.get(&span.partition).copied().flatten().is_some_and(|end| span.latest < end) {
+                let finding = Finding::of_open_transaction(Offset(span.latest), dir);
+                finding.about(&span.partition.to_string()).report();
+            }
+        }
+        Ok(spans)
     }
 
     pub(crate) fn cursors(&self, assignments: &[Assignment]) -> Cursors {

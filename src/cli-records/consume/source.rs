@@ -15,6 +15,7 @@ use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
     Topics,
 };
+use klamm_log_reader::LogReader;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
@@ -40,6 +41,8 @@ pub(crate) struct Span {
     /// Zero if unknown.
     topic_id: Uuid,
     pub(crate) earliest: i64,
+    /// The offsets before this one are in remote storage, which a reader of a directory cannot reach.
+    pub(crate) local_start: i64,
     pub(crate) latest: i64,
     pub(crate) start: i64,
     pub(crate) end: Option<i64>,
@@ -102,7 +105,7 @@ impl Source {
         }
     }
 
-    fn is_committed_only(&self) -> bool {
+    pub(super) fn is_committed_only(&self) -> bool {
         match self {
             Self::Cluster { options, .. } => options.isolation == IsolationLevel::ReadCommitted,
             Self::Directory { is_committed_only, .. } => *is_committed_only,
@@ -200,19 +203,23 @@ impl Source {
             let of = |offsets: &BTreeMap<TopicPartition, Option<i64>>| {
                 offsets.get(&partition).copied().flatten().unwrap_or(0)
             };
-            let (earliest, latest) = (of(&earliest), of(&latest));
+            let (local_start, latest) = (of(&earliest), of(&latest));
+            let log = match self {
+                Self::Cluster { .. } => None,
+                Self::Directory { directory, .. } => directory.log(&partition)?,
+            };
+            let remote = log.as_ref().map(LogReader::remote_offsets).transpose()?;
+            let earliest = remote.filter(|it| !it.is_empty()).map_or(local_start, |remote| remote.start.0);
             let first_at = |time: i64| {
                 Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied().flatten()))
             };
             let (start, end) = range.resolve(earliest, latest, first_at)?;
-            let topic_id = match self {
-                Self::Cluster { .. } => topic_ids.get(&partition.topic).copied(),
-                Self::Directory { directory, .. } => {
-                    directory.log(&partition)?.and_then(|log| log.topic_id().ok().flatten())
-                }
+            let topic_id = match log {
+                Some(log) => log.topic_id().ok().flatten(),
+                None => topic_ids.get(&partition.topic).copied(),
             };
             let topic_id = topic_id.unwrap_or_default();
-            Ok(Span { partition, topic_id, earliest, latest, start, end })
+            Ok(Span { partition, topic_id, earliest, local_start, latest, start, end })
         };
         partitions.into_iter().map(span).collect()
     }

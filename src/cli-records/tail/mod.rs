@@ -194,8 +194,7 @@ fn tail(
     printer: &mut RecordPrinter<'_>,
 ) -> anyhow::Result<()> {
     let found = wanted.existing(reader, args.exit)?;
-    let spans =
-        reader.runtime.block_on(reader.source.stable_spans(found, &Range::beginning_at(history.start)))?;
+    let spans = reader.stable_spans(found, &Range::beginning_at(history.start))?;
     if is_for_people {
         printer.layout = Some(View::new(&spans, wanted.has_several_topics(), args.color).into_layout());
     }

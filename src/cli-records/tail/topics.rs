@@ -159,7 +159,6 @@ fn readable(
             directory.absence(&partition).report();
         }
     }
-    directory.warn_of_remote(&here, reader.output)?;
     Ok(here)
 }
 

@@ -69,6 +69,8 @@ pub struct Unreadable {
     pub count: u64,
     /// They extend to the end of the file; otherwise an intact batch follows.
     pub is_tail: bool,
+    /// The offset after the last intact batch before them, or the base offset that the walk was given.
+    pub next_offset: Option<Offset>,
     /// The length field, if it is too small for a batch.
     bad_length: Option<i32>,
 }
@@ -83,7 +85,7 @@ impl Unreadable {
 
 impl fmt::Display for Unreadable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { position, count, is_tail, bad_length } = *self;
+        let Self { position, count, is_tail, bad_length, .. } = *self;
         match bad_length {
             Some(length) => write!(
                 f,
@@ -171,7 +173,13 @@ impl<'a> LogWalk<'a> {
         }
         self.scanner.jump(bound);
         let count = bound - position;
-        Ok(Some(Step::Unreadable(Unreadable { position, count, is_tail: bound == end, bad_length })))
+        Ok(Some(Step::Unreadable(Unreadable {
+            position,
+            count,
+            is_tail: bound == end,
+            next_offset: self.expected,
+            bad_length,
+        })))
     }
 
     /// `None` if the file ends before a batch's frame does.

@@ -7,13 +7,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_storage::log_files::Suffix;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::Offset;
 
+use super::LogReader;
 use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
-use super::{CleanupPolicy, LogReader, SegmentFile};
+use crate::gaps::{CleanupPolicy, GapCause, GapVerdict};
+use crate::source::SegmentFile;
 
 /// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]
@@ -23,7 +25,11 @@ pub struct LogCursor {
     at: Option<SegmentPosition>,
     /// Cached, because listing the directory for each segment would be quadratic.
     segments: Vec<SegmentFile>,
-    is_compacted: bool,
+    /// Compaction explains the gaps inside segments below this offset.
+    compacted_until: Offset,
+    checks_segments: bool,
+    /// The last segment that was checked.
+    checked: Option<Offset>,
 }
 
 /// The offsets at which the files were reopened, after a segment ended early or had invalid bytes. A broker may have
@@ -36,8 +42,23 @@ struct Rechecks {
 
 impl LogCursor {
     pub(super) fn new(log: LogReader, from: Offset) -> Self {
-        let is_compacted = log.policy == CleanupPolicy::Compact;
-        Self { log, next: from, at: None, segments: Vec::new(), is_compacted }
+        let compacted_until =
+            if log.policy == CleanupPolicy::Compact { Offset(i64::MAX) } else { Offset::ZERO };
+        Self {
+            log,
+            next: from,
+            at: None,
+            segments: Vec::new(),
+            compacted_until,
+            checks_segments: false,
+            checked: None,
+        }
+    }
+
+    /// Makes the cursor report and skip segments that are from another log. That costs a few reads for each segment.
+    #[must_use]
+    pub fn checking_segments(self) -> Self {
+        Self { checks_segments: true, ..self }
     }
 
     /// The offset after the last batch read, or after the last damage reported.
@@ -47,7 +68,8 @@ impl LogCursor {
     }
 
     pub fn seek(&mut self, offset: Offset) {
-        (self.next, self.at) = (offset, None);
+        self.next = offset;
+        self.at = None;
     }
 
     /// Reads intact batches that start below `before`: at most `max_bytes`, but at least one. Returns `None` at the
@@ -70,7 +92,7 @@ impl LogCursor {
             Some(following) => following.base,
             None => self.log.log_end_offset()?.max(self.next.next()),
         };
-        let damage = Damage::new(DamageKind::Corrupt, &self.log.dir, self.next..end, error.to_string());
+        let damage = self.log.damage(DamageKind::Corrupt, self.next..end, error.to_string());
         self.seek(end);
         Ok(damage)
     }
@@ -81,9 +103,10 @@ impl LogCursor {
             if self.at.is_none() {
                 self.find()?;
             }
+            self.check_segment()?;
             let Some(current) = &mut self.at else { return Ok(None) };
-            let request =
-                ReadRequest { offsets: self.next..before, max_bytes, skips_gaps: self.is_compacted };
+            let skips_gaps = self.next < self.compacted_until;
+            let request = ReadRequest { offsets: self.next..before, max_bytes, skips_gaps };
             let found = current.read(&request);
             let continues = match found.map_err(|error| self.log.read_error(current.base, error))? {
                 ReadResult::Batches { bytes, next } => {
@@ -126,13 +149,34 @@ impl LogCursor {
             }
             let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
             let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
-            if let Some(file) = self.log.open(segment.base, Suffix::Log)? {
+            if let Some(file) = self.log.source.open(segment.base, Suffix::Log)? {
                 let position = self.log.position_at_or_before(&segment, &*file, self.next)?;
                 self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
                 return Ok(());
             }
             is_stale = true;
         }
+    }
+
+    /// Reports the current segment if it is from another log, and moves past it if that is certain.
+    fn check_segment(&mut self) -> Result<(), StorageError> {
+        let Some(base) = self.at.as_ref().map(|current| current.base) else { return Ok(()) };
+        if !self.checks_segments || self.checked.replace(base) == Some(base) {
+            return Ok(());
+        }
+        let Ok(slot) = self.segments.binary_search_by_key(&base, |segment| segment.base) else {
+            return Ok(());
+        };
+        let Some(mut damage) = self.log.foreign_segment(&self.segments, slot)? else { return Ok(()) };
+        if damage.kind == DamageKind::Corrupt {
+            // The previous segment may have had the right records for its offsets.
+            damage.offsets.start = damage.offsets.start.max(self.next);
+            self.seek(self.next.max(damage.offsets.end));
+            if damage.offsets.is_empty() {
+                damage.kind = DamageKind::Possible;
+            }
+        }
+        Err(damage.into())
     }
 
     fn reopen(&mut self) {
@@ -149,7 +193,7 @@ impl LogCursor {
     }
 
     fn enter(&mut self, base: Offset) -> Result<(), StorageError> {
-        match self.log.open(base, Suffix::Log)? {
+        match self.log.source.open(base, Suffix::Log)? {
             Some(file) => self.at = Some(SegmentPosition::new(base, file, 0, self.next)),
             None => self.reopen(),
         }
@@ -193,18 +237,31 @@ impl LogCursor {
     fn skip_to(&mut self, offset: Offset) -> Result<(), StorageError> {
         let gap = std::mem::replace(&mut self.next, offset)..offset;
         let Some(SegmentPosition { base, position, .. }) = self.at else { return Ok(()) };
-        self.is_compacted = self.is_compacted || self.log.was_compacted()?;
-        let damage = match position {
-            0 => self.log.gap_between_segments(gap, self.is_compacted)?,
-            _ if self.is_compacted => None,
-            _ => Some(self.damage(
-                self.log.kind_of_gaps(),
-                (base, position),
-                gap,
-                "there is a gap in the offsets".into(),
-            )),
+        if position > 0 && gap.end <= self.compacted_until {
+            return Ok(());
+        }
+        let (kind, segment, cause) = match self.log.judge_gap(&gap)? {
+            GapVerdict::Lost { kind, segment, cause } => (kind, segment, cause),
+            GapVerdict::Explained { until } => {
+                self.compacted_until = self.compacted_until.max(until);
+                return Ok(());
+            }
         };
-        damage.map_or(Ok(()), |damage| Err(damage.into()))
+        let why = match cause {
+            _ if position > 0 => {
+                return Err(self
+                    .damage(kind, (base, position), gap, "there is a gap in the offsets".into())
+                    .into());
+            }
+            GapCause::MissingSegment => "the segment is missing".to_owned(),
+            GapCause::EmptySegment => "the segment is empty".to_owned(),
+            GapCause::Unknown if segment == gap.start => "the segment lacks its first records".to_owned(),
+            GapCause::Unknown => format!(
+                "this file was truncated, or the next segment {} is missing",
+                file_name(gap.start, Suffix::Log)
+            ),
+        };
+        Err(self.log.damage(kind, gap, why).in_file(self.log.source.path(segment, Suffix::Log)).into())
     }
 
     /// Continues at the next intact batch. Returns `false` if the bytes are at the end of the log: a batch being
@@ -249,6 +306,6 @@ impl LogCursor {
     }
 
     fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {
-        Damage::new(kind, &self.log.dir, offsets, why).in_file(self.log.path(at.0, Suffix::Log)).at(at.1)
+        self.log.damage(kind, offsets, why).in_file(self.log.source.path(at.0, Suffix::Log)).at(at.1)
     }
 }

@@ -4,11 +4,12 @@
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_storage::disk::DiskFile;
 use klamm_storage::log_files::Suffix;
-use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, record_in};
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset};
 
-use super::{LogCursor, LogReader, SegmentFile};
+use super::{LogCursor, LogReader};
+use crate::source::SegmentFile;
 
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;
@@ -79,6 +80,30 @@ impl LogReader {
         Ok(())
     }
 
+    /// The leader epoch of the batch that contains `offset`. Message formats before Kafka 0.11 have none.
+    pub fn epoch_at(&self, offset: Offset) -> Result<Option<LeaderEpoch>, StorageError> {
+        let bytes = match self.cursor(offset).read(1, Offset(i64::MAX)) {
+            // The damage is reported when those records are read.
+            Err(StorageError::Damaged(_)) => None,
+            read => read?,
+        };
+        Ok(bytes.and_then(|bytes| Some(ScannedBatch::all_in(&bytes).next()?.0.header?.leader_epoch)))
+    }
+
+    /// The header of the segment's first batch that ends at or after `offset`, unless invalid bytes precede it.
+    pub(super) fn header_at(
+        &self,
+        segment: &SegmentFile,
+        offset: Offset,
+    ) -> Result<Option<ScannedBatch>, StorageError> {
+        let Some(file) = self.source.open(segment.base, Suffix::Log)? else { return Ok(None) };
+        let position = self.position_at_or_before(segment, &*file, offset)?;
+        match Scanner::new(&*file, position, segment.bytes, &mut [0; LOOKUP_WINDOW]).seek(offset) {
+            Err(ScanError::Io(error)) => Err(self.read_error(segment.base, error)),
+            found => Ok(found.ok().flatten()),
+        }
+    }
+
     /// The last indexed position in `file` of a complete batch that ends at or before `offset`, or 0.
     pub(super) fn position_at_or_before(
         &self,
@@ -143,8 +168,8 @@ impl LogReader {
         entry_bytes: u64,
         holds: impl Fn(&[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        let Some(file) = self.open(base, suffix)? else { return Ok(None) };
-        let read = |error| StorageError::io("read", &self.path(base, suffix))(error);
+        let Some(file) = self.source.open(base, suffix)? else { return Ok(None) };
+        let read = |error| StorageError::io("read", &self.source.path(base, suffix))(error);
         let mut entry = vec![0; entry_bytes as usize];
         let mut found = None;
         let (mut low, mut high) = (0, file.len().map_err(read)? / entry_bytes);

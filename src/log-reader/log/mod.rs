@@ -1,168 +1,39 @@
-//! Read-only access to a log directory, whether or not a broker is running on it.
+//! [`LogReader`] is one partition's log, and [`LogCursor`] reads its batches in order.
 //!
-//! Nothing is locked, written, formatted or mapped. All reads use pread, so a broker may append, roll, truncate, delete
-//! and compact concurrently. Only complete batches are returned; one that is still being written is not visible yet. A
-//! file that is deleted after it was opened stays readable.
-//!
-//! [`DirectoryReader`] is the log directory, [`LogReader`] one partition in it, and [`LogCursor`] reads its batches in
-//! order. Missing or corrupt records are reported as [`klamm_storage::Damage`].
+//! Only complete batches are returned; one that is still being written is not visible yet. Missing or corrupt records
+//! are reported as [`Damage`].
 
-mod checks;
 mod cursor;
+mod ends;
+mod foreign;
 mod indexes;
 mod salvage;
 mod segment_read;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::ops::Range;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 pub use cursor::LogCursor;
 use klamm_storage::checkpoint::{
-    self, CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
+    self, CLEANER_OFFSET_FILE, CheckpointError, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE,
+    PARTITION_METADATA_FILE,
 };
-use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
-use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
-use klamm_storage::transaction_index::{self, AbortedTransaction};
-use klamm_storage::{PartitionDir, StorageError};
+use klamm_storage::disk::Disk;
+use klamm_storage::log_files::Suffix;
+use klamm_storage::{Damage, DamageKind, METADATA_TOPIC, StorageError};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
-pub use salvage::LoneSegment;
 
-/// A log directory, not locked.
-#[derive(Debug, Clone)]
-pub struct DirectoryReader {
-    disk: Arc<dyn Disk>,
-    path: PathBuf,
-    /// Cached at first use.
-    recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
-}
+use crate::directory::{DirectoryReader, parse_file};
+use crate::gaps::{self, CleanupPolicy, CompactionState, GapDetector, GapVerdict};
+use crate::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
 
-/// A topic's `cleanup.policy`, if known. It determines whether gaps are expected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CleanupPolicy {
-    Compact,
-    Delete,
-    Unknown,
-}
-
-impl DirectoryReader {
-    pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, StorageError> {
-        disk.list(path).map_err(|error| match error.kind() {
-            io::ErrorKind::NotADirectory => {
-                StorageError::Refused(format!("{} is not a directory", path.display()))
-            }
-            _ => StorageError::io("read", path)(error),
-        })?;
-        Ok(Self { disk, path: path.to_owned(), recovery_points: Arc::default() })
-    }
-
-    #[must_use]
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    pub fn space(&self) -> Result<DiskSpace, StorageError> {
-        self.disk.space(&self.path).map_err(StorageError::io("read", &self.path))
-    }
-
-    /// Returns `None` if the directory was never formatted.
-    pub fn meta_properties(&self) -> Result<Option<MetaProperties>, StorageError> {
-        self.parsed(&self.path.join(META_PROPERTIES_FILE), MetaProperties::parse)
-    }
-
-    /// Whether the last broker shut down cleanly, and none has started since.
-    pub fn is_clean(&self) -> Result<bool, StorageError> {
-        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
-    }
-
-    /// Whether a broker or a writing command holds the lock.
-    pub fn is_in_use(&self) -> Result<bool, StorageError> {
-        let path = self.path.join(LOCK_FILE);
-        match self.disk.is_locked(&path) {
-            // A user who cannot open the lock file may still read the logs.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(!self.is_clean()?),
-            is_locked => is_locked.map_err(StorageError::io("read", &path)),
-        }
-    }
-
-    fn size_of(&self, name: &str) -> Result<Option<u64>, StorageError> {
-        let path = self.path.join(name);
-        Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.map(|stat| stat.len))
-    }
-
-    /// The recovery point as of the first call; `None` if the checkpoint has no entry.
-    #[must_use]
-    pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
-        let points =
-            self.recovery_points.get_or_init(|| self.checkpoint(RECOVERY_POINT_FILE).unwrap_or_default());
-        points.get(partition).copied()
-    }
-
-    /// Reads an offset checkpoint by file name; empty if the file is missing.
-    pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
-        Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
-    }
-
-    /// The partition directories, sorted.
-    pub fn dirs(&self) -> Result<Vec<PartitionDir>, StorageError> {
-        let entries = self.disk.list(&self.path).map_err(StorageError::io("read", &self.path))?;
-        let dirs = entries.iter().filter(|entry| entry.is_dir);
-        let mut dirs: Vec<PartitionDir> =
-            dirs.filter_map(|entry| PartitionDir::parse(&self.path.join(&entry.name))).collect();
-        dirs.sort_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
-        Ok(dirs)
-    }
-
-    /// Returns `None` if the partition is not here. Fails if the log start offset checkpoint is malformed.
-    pub fn log(&self, partition: &TopicPartition) -> Result<Option<LogReader>, StorageError> {
-        let dir = self.path.join(partition.to_string());
-        if self.disk.stat(&dir).map_err(StorageError::io("read", &dir))?.is_none() {
-            return Ok(None);
-        }
-        Ok(Some(LogReader {
-            start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
-            log_dir: Some((self.clone(), partition.clone())),
-            ..LogReader::in_dir(Arc::clone(&self.disk), &dir)
-        }))
-    }
-
-    fn parsed<T>(
-        &self,
-        path: &Path,
-        parse: impl FnOnce(&[u8]) -> Result<T, CheckpointError>,
-    ) -> Result<Option<T>, StorageError> {
-        parsed(&*self.disk, path, parse)
-    }
-}
-
-fn parsed<T>(
-    disk: &dyn Disk,
-    path: &Path,
-    parse: impl FnOnce(&[u8]) -> Result<T, CheckpointError>,
-) -> Result<Option<T>, StorageError> {
-    match read_small(disk, path).map_err(StorageError::io("read", path))? {
-        None => Ok(None),
-        Some(bytes) => {
-            parse(&bytes).map(Some).map_err(|error| StorageError::corrupt(path, error.to_string()))
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SegmentFile {
-    /// The base offset in the file name.
-    pub base: Offset,
-    /// The size of its `.log`.
-    pub bytes: u64,
-}
-
-/// One partition's log. Each call sees the current state on disk.
+/// One partition's log. Each call sees the current state of its files.
 #[derive(Debug, Clone)]
 pub struct LogReader {
-    disk: Arc<dyn Disk>,
-    dir: PathBuf,
+    source: Arc<dyn SegmentSource>,
     /// The checkpointed log start offset, or 0.
     start: Offset,
     /// The log directory whose checkpoints describe this log. Without one, no records are known to be missing.
@@ -172,31 +43,48 @@ pub struct LogReader {
     is_tiered: bool,
     /// The cluster has one broker, so only the local cleaner can have left gaps.
     is_single_node: bool,
-    /// If not empty, the log consists of these files, by base offset, instead of the segments in `dir`.
-    lone_segments: Arc<BTreeMap<Offset, LoneSegment>>,
     /// Set by [`LogReader::for_salvage`].
     is_salvaged: bool,
     /// The end that [`LogReader::for_salvage`] found, if no broker can change it.
-    fixed_end: Option<checks::SegmentEnd>,
+    fixed_end: Option<ends::SegmentEnd>,
+    /// The leader epochs as they were first read, for a check that is made of every segment.
+    first_read_epochs: Arc<OnceLock<Vec<(LeaderEpoch, Offset)>>>,
+}
+
+impl DirectoryReader {
+    /// Returns `None` if the partition is not here. Fails if the log start offset checkpoint is malformed.
+    pub fn log(&self, partition: &TopicPartition) -> Result<Option<LogReader>, StorageError> {
+        let name = partition.to_string();
+        if self.size_of(&name)?.is_none() {
+            return Ok(None);
+        }
+        Ok(Some(LogReader {
+            start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
+            log_dir: Some((self.clone(), partition.clone())),
+            ..LogReader::in_dir(Arc::clone(&self.disk), &self.path().join(name))
+        }))
+    }
 }
 
 impl LogReader {
-    /// Reads the log in a directory of any name, from its first segment on.
-    #[must_use]
-    pub fn in_dir(disk: Arc<dyn Disk>, dir: &Path) -> Self {
-        let (dir, policy) = (dir.to_owned(), CleanupPolicy::Unknown);
+    /// Reads the log in `source` from its first segment on, and takes every gap for compaction.
+    pub fn new(source: Arc<dyn SegmentSource>) -> Self {
         Self {
-            disk,
-            dir,
+            source,
             start: Offset::ZERO,
             log_dir: None,
-            policy,
+            policy: CleanupPolicy::Unknown,
             is_tiered: false,
             is_single_node: false,
-            lone_segments: Arc::default(),
             is_salvaged: false,
             fixed_end: None,
+            first_read_epochs: Arc::default(),
         }
+    }
+
+    /// Like [`LogReader::new`], for a directory of any name.
+    pub fn in_dir(disk: Arc<dyn Disk>, dir: &Path) -> Self {
+        Self::new(Arc::new(PartitionFiles::new(disk, dir)))
     }
 
     /// Adds the topic's settings, which determine the records that may be absent.
@@ -211,71 +99,23 @@ impl LogReader {
         Self { is_single_node, ..self }
     }
 
-    #[must_use]
+    /// The partition directory, or the directory of the segment files.
     pub fn dir(&self) -> &Path {
-        &self.dir
+        self.source.location()
     }
 
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
-        let path = self.dir.join(PARTITION_METADATA_FILE);
-        parsed(&*self.disk, &path, checkpoint::parse_partition_metadata)
+        self.parsed(PARTITION_METADATA_FILE, checkpoint::parse_partition_metadata)
     }
 
     /// Each leader epoch with its start offset.
     pub fn leader_epochs(&self) -> Result<Vec<(LeaderEpoch, Offset)>, StorageError> {
-        let path = self.dir.join(LEADER_EPOCH_FILE);
-        Ok(parsed(&*self.disk, &path, checkpoint::parse_epochs)?.unwrap_or_default())
+        Ok(self.parsed(LEADER_EPOCH_FILE, checkpoint::parse_epochs)?.unwrap_or_default())
     }
 
     /// The segments, oldest first.
     pub fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
-        if !self.lone_segments.is_empty() {
-            let segment =
-                |(base, lone): (&Offset, &LoneSegment)| SegmentFile { base: *base, bytes: lone.bytes };
-            return Ok(self.lone_segments.iter().map(segment).collect());
-        }
-        let read = |error| StorageError::io("read", &self.dir)(error);
-        let mut bases = BTreeSet::new();
-        for name in self.names()? {
-            let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(&name);
-            bases.extend(parse_file_name(name).filter(|(_, suffix)| *suffix == Suffix::Log));
-        }
-        let mut segments = Vec::with_capacity(bases.len());
-        for (base, suffix) in bases {
-            // Skip a segment that was deleted after the listing.
-            for path in self.paths(base, suffix) {
-                if let Some(stat) = self.disk.stat(&path).map_err(read)? {
-                    segments.push(SegmentFile { base, bytes: stat.len });
-                    break;
-                }
-            }
-        }
-        Ok(segments)
-    }
-
-    fn names(&self) -> Result<Vec<String>, StorageError> {
-        if !self.lone_segments.is_empty() {
-            return Ok(self.lone_segments.keys().map(|base| file_name(*base, Suffix::Log)).collect());
-        }
-        let entries = self.disk.list(&self.dir).map_err(StorageError::io("read", &self.dir))?;
-        Ok(entries.into_iter().map(|entry| entry.name).collect())
-    }
-
-    fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        match self.lone_segments.get(&base).filter(|_| suffix == Suffix::Log) {
-            Some(lone) => lone.path.clone(),
-            None => self.dir.join(file_name(base, suffix)),
-        }
-    }
-
-    fn read_error(&self, base: Offset, error: io::Error) -> StorageError {
-        StorageError::io("read", &self.path(base, Suffix::Log))(error)
-    }
-
-    /// A file's regular path, and its `.swap` path during compaction.
-    fn paths(&self, base: Offset, suffix: Suffix) -> [PathBuf; 2] {
-        let name = file_name(base, suffix);
-        [self.dir.join(&name), self.dir.join(format!("{name}{SWAP_SUFFIX}"))]
+        self.source.segments()
     }
 
     /// Bytes of all its `.log` files.
@@ -292,47 +132,77 @@ impl LogReader {
         Ok(self.end()?.map_or(self.start, |end| end.next.max(self.start)))
     }
 
-    /// The aborted transactions that have records in `from..to`, in marker order.
-    pub fn aborted_transactions(
-        &self,
-        from: Offset,
-        to: Offset,
-    ) -> Result<Vec<AbortedTransaction>, StorageError> {
-        let mut found = Vec::new();
-        for segment in self.segments()? {
-            let path = self.path(segment.base, Suffix::TransactionIndex);
-            let Some(bytes) = read_small(&*self.disk, &path).map_err(StorageError::io("read", &path))? else {
-                continue;
-            };
-            let entries = transaction_index::parse(&bytes, segment.base)
-                .ok_or_else(|| StorageError::corrupt(&path, "not a transaction index"))?;
-            found.extend(
-                entries.into_iter().filter(|entry| entry.last_offset >= from && entry.first_offset < to),
-            );
+    /// The offsets before the first segment that Kafka has moved to remote storage. Empty if there are none.
+    pub fn remote_offsets(&self) -> Result<Range<Offset>, StorageError> {
+        // A snapshot stands for the first records of the metadata log.
+        let is_metadata = self.log_dir.as_ref().is_some_and(|(_, it)| it.topic.as_str() == METADATA_TOPIC);
+        if !self.is_tiered || is_metadata {
+            return Ok(self.start..self.start);
         }
-        Ok(found)
+        Ok(self.start..self.log_start_offset()?)
     }
 
     /// Starts at the batch that contains `from`, or the first batch after it.
-    #[must_use]
     pub fn cursor(&self, from: Offset) -> LogCursor {
         LogCursor::new(self.clone(), from)
     }
 
-    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
-        if let Some(lone) = self.lone_segments.get(&base) {
-            // The indexes next to a lone segment may be those of another log.
-            let file = (suffix == Suffix::Log).then(|| lone.open(&*self.disk)).transpose();
-            return file.map_err(StorageError::io("open", &lone.path));
+    /// Asks the gap detector, with what the log directory says now.
+    fn judge_gap(&self, gap: &Range<Offset>) -> Result<GapVerdict, StorageError> {
+        match self.compaction_state()? {
+            Some(state) => GapDetector::new(&*self.source, state)?.judge(gap),
+            None => Ok(GapVerdict::Explained { until: Offset(i64::MAX) }),
         }
-        for path in self.paths(base, suffix) {
-            match self.disk.open(&path, Access::Read) {
-                Ok(file) => return Ok(Some(file)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(error) => return Err(StorageError::io("open", &path)(error)),
-            }
-        }
-        Ok(None)
+    }
+
+    fn compaction_state(&self) -> Result<Option<CompactionState>, StorageError> {
+        let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
+        let cleaner_point = match directory.checkpoint(CLEANER_OFFSET_FILE) {
+            Ok(points) => points.get(partition).copied(),
+            // Without its checkpoint, the cleaner may have been anywhere.
+            Err(_) => (self.policy == CleanupPolicy::Compact).then_some(Offset(i64::MAX)),
+        };
+        Ok(Some(CompactionState {
+            policy: self.policy.of_topic(&partition.topic),
+            cleaner_point,
+            directory: directory.state()?,
+            is_single_node: self.is_single_node,
+        }))
+    }
+
+    /// Whether the log is known to have been compacted.
+    fn was_compacted(&self) -> Result<bool, StorageError> {
+        Ok(self.compaction_state()?.is_none_or(|state| state.is_compacted()) || self.is_being_cleaned()?)
+    }
+
+    fn is_being_cleaned(&self) -> Result<bool, StorageError> {
+        Ok(gaps::is_being_cleaned(&self.source.file_names()?))
+    }
+
+    /// Whether a broker or a command may be writing to the log.
+    pub fn is_in_use(&self) -> Result<bool, StorageError> {
+        self.log_dir.as_ref().map_or(Ok(false), |(directory, _)| directory.is_in_use())
+    }
+
+    /// The offsets in the names of the files with this suffix.
+    fn files(&self, suffix: Suffix) -> Result<BTreeSet<Offset>, StorageError> {
+        Ok(bases_in(&self.source.file_names()?, suffix))
+    }
+
+    fn parsed<T>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&[u8]) -> Result<T, CheckpointError>,
+    ) -> Result<Option<T>, StorageError> {
+        parse_file(self.source.read(name)?, &self.dir().join(name), parse)
+    }
+
+    fn damage(&self, kind: DamageKind, offsets: Range<Offset>, why: impl Into<String>) -> Damage {
+        Damage::new(kind, self.dir(), offsets, why)
+    }
+
+    fn read_error(&self, base: Offset, error: io::Error) -> StorageError {
+        StorageError::io("read", &self.source.path(base, Suffix::Log))(error)
     }
 }
 
@@ -344,8 +214,8 @@ mod tests {
     use klamm_record::{BatchBuilder, Compression};
 
     use super::*;
-    use klamm_storage::DamageKind;
     use klamm_storage::disk::RealDisk;
+    use klamm_storage::log_files::file_name;
 
     /// A batch of `count` records from `base` on, one millisecond apart from `time` on.
     fn batch(base: i64, count: i64, time: i64) -> Bytes {

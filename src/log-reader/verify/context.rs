@@ -9,59 +9,29 @@ use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
-use super::compaction::Compaction;
 use super::finding::Severity;
-
-/// The state of a log directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
-    /// The last broker shut down cleanly, so everything must be consistent.
-    Clean,
-    /// There is no clean shutdown file; the next startup recovers the logs.
-    Unclean,
-    /// A broker holds the lock, so files may change while they are read.
-    Running,
-    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
-    /// normal.
-    Copy,
-}
-
-impl State {
-    /// The name in the summary.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Clean => "clean",
-            Self::Unclean => "not marked clean",
-            Self::Running => "in use",
-            Self::Copy => "a copy",
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct SegmentFiles {
-    pub(super) base: Offset,
-    pub(super) bytes: u64,
-}
+use crate::{CompactionState, PartitionFiles, SegmentFile, State};
 
 #[derive(Debug)]
 pub(super) struct Context {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) dir: PathBuf,
+    pub(super) source: PartitionFiles,
     pub(super) partition: Option<TopicPartition>,
     pub(super) state: State,
     /// Sorted by base offset.
-    pub(super) segments: Vec<SegmentFiles>,
+    pub(super) segments: Vec<SegmentFile>,
     /// The offsets of the producer snapshots, sorted.
     pub(super) snapshots: Vec<Offset>,
     /// From `leader-epoch-checkpoint`; `None` if that is missing, empty or unusable.
     pub(super) epochs: Option<Vec<(LeaderEpoch, Offset)>>,
     pub(super) log_start: Offset,
+    /// The log's entry in the log start offset checkpoint.
+    pub(super) listed_start: Option<Offset>,
     pub(super) recovery_point: Option<Offset>,
     /// The topic is or was compacted.
     pub(super) is_compacted: bool,
-    pub(super) compaction: Compaction,
+    pub(super) compaction: CompactionState,
     /// The partition has no other replica, according to the metadata log.
     pub(super) is_only_copy: bool,
     /// The log's other files and checkpoints are available for comparison.

@@ -14,10 +14,10 @@ use klamm_storage::disk::Disk;
 use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
-use super::context::State;
 use super::finding::{Finding, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
 use super::text;
+use crate::State;
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";

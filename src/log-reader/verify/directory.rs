@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -16,11 +17,11 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
-use super::context::State;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, Offsets};
 use super::log::{LogCheck, LogOutcome};
 use super::quorum;
+use crate::State;
 use crate::inspect::Content;
 
 /// The logs to verify in one directory.
@@ -312,7 +313,7 @@ impl CheckpointCheck<'_> {
             _ => {}
         }
         self.last_segments(of(&info.recovery_points).flatten(), of(&info.high_watermarks).flatten());
-        self.first_segments(of(&info.log_starts).flatten(), known);
+        self.first_segments(known);
         if !is_clean {
             return;
         }
@@ -362,13 +363,11 @@ impl CheckpointCheck<'_> {
         self.findings.push(finding.at(bytes).of(log.end));
     }
 
-    /// Retention advances the first leader epoch with the log start offset. If that epoch starts before the first
-    /// segment, something else removed segments.
-    fn first_segments(&mut self, listed: Option<Offset>, known: Option<&KnownMetadata>) {
+    /// Without the metadata log, the offsets before the first segment may be in remote storage.
+    fn first_segments(&mut self, known: Option<&KnownMetadata>) {
         let log = self.log;
-        let (Some(first), Some(start)) = (log.first_base, log.first_epoch_start.max(listed)) else { return };
         let is_local = known.and_then(|known| known.topic(self.partition)).is_some() && !log.is_tiered;
-        if start < first && is_local && self.info.state() != State::Running {
+        if let Some(Range { start, end: first }) = log.missing_at_start.clone().filter(|_| is_local) {
             let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
             let remedy = Remedy::of_lost(start..first, log.is_only_copy);
             let finding = Finding::damage(log.dir.join(file_name(first, Suffix::Log)), what, remedy);

@@ -57,6 +57,8 @@ pub enum Remedy {
     },
     /// A segment is a dangling symbolic link. Its records may be on a disk that is not mounted.
     BrokenLink,
+    /// A segment has the records of another log.
+    ForeignSegment,
     /// Both adjacent batches agree on the base offset.
     SetBaseOffset(Offset),
     /// Both adjacent batches and the checkpoint agree on the epoch.
@@ -106,14 +108,17 @@ impl Remedy {
                 | Self::FixedAtStartup
                 | Self::Unread
         );
-        !is_left && !matches!(self, Self::Manual(_) | Self::LostMetadata { .. } | Self::BrokenLink)
+        !is_left && !matches!(self, Self::Manual(_)) && !self.blocks_repair()
     }
 
     /// Whether the whole partition must be left unchanged, because recovery would truncate data that the operator has
     /// to decide about.
     #[must_use]
     pub(super) fn blocks_repair(&self) -> bool {
-        matches!(self, Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink)
+        matches!(
+            self,
+            Self::NeedsOperator | Self::LostMetadata { .. } | Self::BrokenLink | Self::ForeignSegment
+        )
     }
 }
 
@@ -142,6 +147,10 @@ impl fmt::Display for Remedy {
             ),
             Self::BrokenLink => f.write_str(
                 "--repair does not change this folder: bring back the file that it points to, or remove the link",
+            ),
+            Self::ForeignSegment => f.write_str(
+                "--repair does not change this folder: put the right file back, or move this one away and run \
+                --repair to accept the loss",
             ),
             Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
             Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),

@@ -12,9 +12,9 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::{Disk, is_failure_list, read_small};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
-use super::context::State;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::text::{self, ParsedFile};
+use crate::{CleanupPolicy, CompactionState, State, state_of};
 
 /// The size limit for these files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
@@ -276,6 +276,25 @@ impl DirectoryInfo {
     }
 }
 
+/// What the log directory and the metadata log, where they are known, tell about the compaction of a partition.
+pub fn compaction_state(
+    partition: Option<&TopicPartition>,
+    info: Option<&DirectoryInfo>,
+    known: Option<&KnownMetadata>,
+) -> CompactionState {
+    let policy = match known.and_then(|known| known.topic(partition?)) {
+        Some(topic) if topic.is_compacted => CleanupPolicy::Compact,
+        Some(_) => CleanupPolicy::Delete,
+        None => CleanupPolicy::Unknown,
+    };
+    CompactionState {
+        policy: partition.map_or(policy, |partition| policy.of_topic(&partition.topic)),
+        cleaner_point: info.and_then(|info| info.cleaned.as_ref()?.get(partition?).copied()),
+        directory: info.map_or(State::Copy, DirectoryInfo::state),
+        is_single_node: known.is_some_and(|known| known.brokers.len() == 1),
+    }
+}
+
 /// Reconstructs `meta.properties` from its intact lines and the broker's registration.
 pub(super) fn properties_remedy(bytes: &[u8], known: Option<&KnownMetadata>) -> Remedy {
     const MANUAL_FIX: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
@@ -302,20 +321,6 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&KnownMetadata>) -> 
         })
     };
     find().map_or(Remedy::Manual(MANUAL_FIX), |properties| Remedy::WriteProperties(Box::new(properties)))
-}
-
-/// The current state of a log directory.
-pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
-    if disk.is_locked(&path.join(LOCK_FILE))? {
-        return Ok(State::Running);
-    }
-    let exists = |name: &str| Ok::<_, io::Error>(disk.stat(&path.join(name))?.is_some());
-    if exists(CLEAN_SHUTDOWN_FILE)? {
-        return Ok(State::Clean);
-    }
-    let is_broker_directory =
-        exists(META_PROPERTIES_FILE)? || exists(RECOVERY_POINT_FILE)? || exists(LOCK_FILE)?;
-    Ok(if is_broker_directory { State::Unclean } else { State::Copy })
 }
 
 /// Reads a small file. An implausibly large one is an error, so that it cannot exhaust memory.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,20 +11,21 @@ use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
-use klamm_storage::{DirKind, METADATA_TOPIC, MIRROR_FILE, has_entries, producer_snapshot};
+use klamm_storage::{DamageKind, DirKind, METADATA_TOPIC, MIRROR_FILE, producer_snapshot};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::compaction::Compaction;
-use super::context::{Context, SegmentFiles, State};
+use super::context::Context;
 use super::entries::OffsetEntries;
 use super::finding::{Finding, Findings, Remedy, Severity};
-use super::info::{DirectoryInfo, KnownMetadata, read_bounded};
+use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
 use super::merge::Merger;
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
 use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
+use crate::gaps::{has_time_entries, missing_at_start};
 use crate::inspect::Content;
+use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
 
 /// Larger segments are split into units of this size, so that several cores can read one segment.
 const UNIT_BYTES: u64 = 8 << 20;
@@ -65,6 +67,8 @@ pub struct LogOutcome {
     pub end: Offset,
     /// The start offset of the first checkpointed epoch.
     pub first_epoch_start: Option<Offset>,
+    /// The offsets before the first segment that neither retention nor DeleteRecords has removed.
+    pub(super) missing_at_start: Option<Range<Offset>>,
     /// The last checkpointed epoch and its start offset.
     pub latest_epoch: Option<(LeaderEpoch, Offset)>,
     pub counts: Counts,
@@ -103,7 +107,7 @@ impl LogOutcome {
 /// The files of a partition, by kind.
 #[derive(Default)]
 struct Names {
-    segments: Vec<SegmentFiles>,
+    segments: Vec<SegmentFile>,
     indexes: Vec<(Offset, Suffix)>,
     snapshots: Vec<Offset>,
     metadata_snapshots: Vec<(Offset, i32, PathBuf)>,
@@ -136,12 +140,11 @@ impl LogCheck {
         let listed_start = of(|info| &info.log_starts);
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
-        let compaction = Compaction::of(partition.as_ref(), current, known);
-        let compaction = if names.has_cleaned { compaction.interrupted() } else { compaction };
-        let is_compacted = compaction.is_compacted == Some(true);
+        let compaction = compaction_state(partition.as_ref(), current, known);
         let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
         let mut context = Context {
             is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
+            source: PartitionFiles::new(Arc::clone(&disk), dir),
             disk,
             dir: dir.to_owned(),
             state,
@@ -149,8 +152,9 @@ impl LogCheck {
             snapshots: names.snapshots.clone(),
             epochs: None,
             log_start,
+            listed_start,
             recovery_point: of(|info| &info.recovery_points),
-            is_compacted,
+            is_compacted: compaction.is_compacted() || names.has_cleaned,
             compaction,
             is_whole: true,
             partition,
@@ -226,6 +230,7 @@ impl LogCheck {
         let Self { context, kind, is_tiered, files, mut findings, metadata, merge, .. } = self;
         let merged = merge.into_inner().finish(&context);
         findings.append(merged.findings);
+        check_foreign_segments(&context, &mut findings);
         let end = merged.end.unwrap_or(context.log_start);
         match metadata {
             Some(snapshots) => {
@@ -235,6 +240,7 @@ impl LogCheck {
             None => {}
         }
         LogOutcome {
+            missing_at_start: lost_first_segments(&context),
             start: context.log_start,
             is_tiered,
             is_only_copy: context.is_only_copy,
@@ -267,7 +273,7 @@ impl Names {
             } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
                 match suffix {
                     Suffix::Log => match disk.stat(&path)? {
-                        Some(stat) => names.segments.push(SegmentFiles { base, bytes: stat.len }),
+                        Some(stat) => names.segments.push(SegmentFile { base, bytes: stat.len }),
                         None if state != State::Running && path.is_symlink() => {
                             findings.push(Finding::damage(
                                 path,
@@ -316,6 +322,41 @@ impl Names {
             if state != State::Running {
                 findings.push(note("not a file of Kafka's", Remedy::Nothing));
             }
+        }
+    }
+}
+
+/// The log as the commands read it.
+fn reader_of(context: &Context) -> LogReader {
+    let in_log_directory = || {
+        let directory = DirectoryReader::at(Arc::clone(&context.disk), context.dir.parent()?);
+        directory.log(context.partition.as_ref()?).ok()?.filter(|log| log.dir() == context.dir)
+    };
+    in_log_directory().unwrap_or_else(|| LogReader::new(Arc::new(context.source.clone())))
+}
+
+fn lost_first_segments(context: &Context) -> Option<Range<Offset>> {
+    let first_epoch_start = context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1));
+    let lost = missing_at_start(context.segments.first()?.base, first_epoch_start, context.listed_start)?;
+    if context.state != State::Running {
+        return Some(lost);
+    }
+    // Retention may have been at work between the reads of these files.
+    let damage = reader_of(context).damage_at_start().ok()??;
+    (damage.kind == DamageKind::Missing).then_some(damage.offsets)
+}
+
+/// A repair would make the other files agree with such a segment. It is sought only where they disagree.
+fn check_foreign_segments(context: &Context, findings: &mut Findings) {
+    if findings.is_empty() {
+        return;
+    }
+    let log = reader_of(context);
+    for (slot, segment) in context.segments.iter().enumerate() {
+        if let Ok(Some(damage)) = log.foreign_segment(&context.segments, slot)
+            && damage.kind == DamageKind::Corrupt
+        {
+            findings.push(Finding::damage(damage.file, damage.why, Remedy::ForeignSegment).of(segment.base));
         }
     }
 }
@@ -406,7 +447,7 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let was_written = base >= context.log_start
             && context.is_only_copy
             && !context.is_compacted
-            && has_entries(&*context.disk, &context.path(base, Suffix::TimeIndex));
+            && has_time_entries(&context.source, base);
         let severity =
             if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
@@ -445,7 +486,7 @@ fn check_topic_id(context: &Context, known: Option<Uuid>, findings: &mut Finding
 
 /// Splits a segment into units, at positions from its offset index.
 fn plan_units(context: &Context, slot: usize, units: &mut Vec<Unit>) -> io::Result<()> {
-    let SegmentFiles { base, bytes } = context.segments[slot];
+    let SegmentFile { base, bytes } = context.segments[slot];
     let whole = Unit {
         slot,
         start: 0,

@@ -2,19 +2,21 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use klamm_storage::checkpoint::LEADER_EPOCH_FILE;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::Suffix;
-use klamm_storage::producer_snapshot;
+use klamm_storage::{DamageKind, StorageError, producer_snapshot};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::context::{Context, State};
+use super::context::Context;
 use super::entries::TimeEntry;
 use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 use super::producers::{End, Event, ProducerAnomaly, Producers};
 use super::transactions::{MarkerFindings, Transactions};
 use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
+use crate::{CleanupPolicy, GapDetector, GapVerdict, State};
 
 #[derive(Debug, Default)]
 pub(super) struct Merger {
@@ -34,9 +36,8 @@ struct MergeState {
     /// Findings that compaction would explain. They are reported only if the log was never cleaned.
     unless_cleaned: Findings,
     is_cleaned: bool,
-    /// Gaps between segments, by end offset, and the end of the last segment with signs of cleaning.
-    between: Vec<(Offset, Finding)>,
-    traces_to: Offset,
+    /// Gaps in the offsets, each with what is reported if it turns out to be a loss.
+    gaps: Vec<(Range<Offset>, Finding)>,
     is_damaged: bool,
     epochs: EpochTally,
     /// The leader epochs of the producers' batches. After a crash, the checkpoint lacks those that were not flushed.
@@ -134,21 +135,13 @@ impl MergeState {
         self.stopped_at = report.stopped_at;
         self.next = Some(report.next);
         self.is_cleaned |= report.is_compacted;
-        // Data loss also leaves gaps and empty segments, so they are signs of cleaning only in a log known to be
-        // compacted.
-        let is_compacted = context.is_compacted || self.traces_to > Offset::ZERO;
-        let next_base = context.next_base(unit.slot);
-        let has_holes = !report.gaps.is_empty() || (unit.file_end == 0 && next_base.is_some());
-        if report.has_traces || (is_compacted && has_holes) {
-            self.traces_to = next_base.unwrap_or(Offset(i64::MAX));
-        }
         self.is_damaged |= report.is_damaged;
         self.segment.is_damaged |= report.is_damaged;
         self.counts.add(&report.counts);
         self.findings.append(std::mem::take(&mut report.findings));
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
         for (position, from, to) in report.gaps.drain(..) {
-            self.gap(&path, Some(position), from, to);
+            self.gap(&path, position, from..to);
         }
         self.join_epochs(&mut report.epochs);
         self.join_times(context, unit, &mut report);
@@ -185,7 +178,7 @@ impl MergeState {
         if report.expected > next && unit.is_first() {
             self.gap_before(context, unit.slot, next..report.expected);
         } else if report.expected > next {
-            self.gap(&path, Some(unit.start), next, report.expected);
+            self.gap(&path, unit.start, next..report.expected);
         } else if report.expected < next {
             let what = format!(
                 "it begins with offset {}, the segment before it ends with {}",
@@ -199,7 +192,7 @@ impl MergeState {
 
     /// Reports missing offsets before the segment in `slot`: a segment is missing, or the previous one was truncated or
     /// emptied.
-    fn gap_before(&mut self, context: &Context, slot: usize, missing: std::ops::Range<Offset>) {
+    fn gap_before(&mut self, context: &Context, slot: usize, missing: Range<Offset>) {
         let (from, last) = (missing.start, missing.end + -1);
         let before = context.segments[slot.saturating_sub(1)];
         let (path, what) = match before.bytes {
@@ -212,13 +205,38 @@ impl MergeState {
         let what = format!("{what}, which compaction does not explain");
         let remedy = Remedy::of_lost(missing.clone(), context.is_only_copy);
         let finding = Finding::damage(context.path(path, Suffix::Log), what, remedy).at(0).of(from);
-        self.between.push((missing.end, finding));
+        self.gaps.push((missing, finding));
     }
 
-    fn gap(&mut self, path: &std::path::Path, position: Option<u64>, from: Offset, to: Offset) {
-        let what = format!("offsets {from} to {} are missing, in a log that was never compacted", to + -1);
-        let finding = Finding::damage(path, what, Remedy::Nothing).of(from);
-        self.unless_cleaned.push(position.map_or(finding.clone(), |position| finding.at(position)));
+    fn gap(&mut self, path: &std::path::Path, position: u64, missing: Range<Offset>) {
+        let (from, last) = (missing.start, missing.end + -1);
+        let what = format!("offsets {from} to {last} are missing, in a log that was never compacted");
+        self.gaps.push((missing, Finding::damage(path, what, Remedy::Nothing).at(position).of(from)));
+    }
+
+    fn judge_gaps(&mut self, context: &Context) -> Result<(), StorageError> {
+        if self.gaps.is_empty() {
+            return Ok(());
+        }
+        let mut detector = GapDetector::new(&context.source, context.compaction)?;
+        for (gap, finding) in std::mem::take(&mut self.gaps) {
+            match detector.judge(&gap)? {
+                GapVerdict::Explained { .. } => {}
+                // Of a copy without its metadata, `verify` passes only what the batches explain.
+                GapVerdict::Lost { kind, .. }
+                    if kind == DamageKind::Missing || context.compaction.policy == CleanupPolicy::Unknown =>
+                {
+                    self.findings.push(finding);
+                }
+                // Do not fill a gap that the cleaner may have caused.
+                _ => self.findings.push(Finding {
+                    severity: Severity::Note,
+                    remedy: Remedy::RESTORE,
+                    ..finding
+                }),
+            }
+        }
+        Ok(())
     }
 
     fn join_epochs(&mut self, unit: &mut EpochTally) {
@@ -388,15 +406,12 @@ impl MergeState {
         if !self.is_cleaned && !context.is_compacted {
             self.findings.append(std::mem::take(&mut self.unless_cleaned));
         }
-        for (end, finding) in std::mem::take(&mut self.between) {
-            match context.compaction.judge(end, self.traces_to) {
-                Some(Severity::Damage) => self.findings.push(finding),
-                // Do not fill a gap that the cleaner may have caused.
-                Some(severity) => {
-                    self.findings.push(Finding { severity, remedy: Remedy::RESTORE, ..finding });
-                }
-                None => {}
-            }
+        // A running broker may have deleted the partition.
+        if let Err(error) = self.judge_gaps(context)
+            && context.state != State::Running
+        {
+            let what = format!("the gaps in its offsets cannot be checked: {error}");
+            self.findings.push(Finding::damage(&*context.dir, what, Remedy::Nothing));
         }
         self.judge_epochs(context);
         MergedLog { findings: self.findings, end: self.next, counts: self.counts }

@@ -14,7 +14,6 @@
 //! Two things cannot be detected: a changed base offset in a compacted log that keeps the offsets in order, and missing
 //! index entries, whose spacing depends on past settings. The latter only make lookups scan farther.
 
-mod compaction;
 mod context;
 mod cross_check;
 mod directory;
@@ -33,13 +32,11 @@ mod text;
 mod transactions;
 mod unit;
 
-pub use compaction::Compaction;
-pub use context::State;
 pub use cross_check::{DirectoryListing, Node};
 pub use directory::{Plan, is_log_directory, partition_dir_of};
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 pub use info::{
-    DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, state_of,
+    DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,
 };
 pub use log::{LogCheck, LogOutcome};
 pub use producers::read_marker;

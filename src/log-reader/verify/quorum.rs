@@ -10,9 +10,10 @@ use klamm_storage::scan::{SCAN_WINDOW, ScanError, Scanner};
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::Value;
 
-use super::context::{Context, State};
+use super::context::Context;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{KnownMetadata, KnownQuorum, read_bounded};
+use crate::State;
 
 pub(super) const STATE_FILE: &str = "quorum-state";
 

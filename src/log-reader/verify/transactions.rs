@@ -9,9 +9,10 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::transaction_index::AbortedTransaction;
 use klamm_types::{Offset, ProducerId};
 
-use super::context::{Context, State};
+use super::context::Context;
 use super::finding::{Finding, Remedy, Severity};
 use super::producers::Aborted;
+use crate::State;
 
 const ENTRY_SIZE: usize = 34;
 /// Entries per read.

@@ -14,12 +14,12 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::compaction::Compaction;
-use super::context::{Context, State};
+use super::context::Context;
 use super::finding::{Finding, Findings, Remedy};
 use super::index_check::{IndexCheck, IndexReport};
 use super::order::{Misplaced, Order};
 use super::producers::{Event, ProducerEvents};
+use crate::State;
 
 /// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
 const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };
@@ -121,12 +121,10 @@ pub(super) struct UnitReport {
     pub(super) expected: Offset,
     pub(super) next: Offset,
     pub(super) findings: Findings,
-    /// Gaps between batches: the position, and the half-open range of missing offsets.
+    /// Gaps between batches, unless the log is compacted: the position, and the half-open range of missing offsets.
     pub(super) gaps: Vec<(u64, Offset, Offset)>,
     /// A batch has fewer records than offsets, or a delete horizon.
     pub(super) is_compacted: bool,
-    /// The same, ignoring the empty batches of a repair.
-    pub(super) has_traces: bool,
     pub(super) is_damaged: bool,
     pub(super) epochs: EpochTally,
     pub(super) events: Vec<Event>,
@@ -286,7 +284,6 @@ impl Reader<'_> {
         report.counts.records += u64::try_from(header.record_count).unwrap_or(0);
         report.is_compacted |= i64::from(header.record_count) <= i64::from(header.last_offset_delta)
             || header.delete_horizon_ms().is_some();
-        report.has_traces |= Compaction::shows_in(header);
         report.max_timestamp_ms = report.max_timestamp_ms.max(header.max_timestamp_ms);
         report.epochs.add(context, position, header);
         producer_events.batch(position, &batch, scratch);
@@ -367,8 +364,9 @@ impl Reader<'_> {
         let damage = |what, remedy| Finding::damage(&*self.path, what, remedy).at(position);
         let finding = match misplaced {
             Misplaced::Gap { from, to } => {
-                self.report.gaps.push((position, from, to));
-                self.report.gaps.truncate(super::finding::FINDINGS_MAX);
+                if !self.context.is_compacted && self.report.gaps.len() < super::finding::FINDINGS_MAX {
+                    self.report.gaps.push((position, from, to));
+                }
                 return;
             }
             Misplaced::Wrong { base, due } => {

@@ -3,6 +3,7 @@
 
 mod chosen_files;
 mod completion;
+mod gaps;
 mod internal_topics;
 mod missing;
 mod named_clusters;

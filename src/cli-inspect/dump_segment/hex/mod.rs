@@ -30,7 +30,7 @@ pub(super) fn run(
     if found.has_failed {
         return Ok(Exit::Failed);
     }
-    let Some((target, chosen)) = select::find(&*disk, &found.targets, wanted)? else {
+    let Some((target, chosen)) = select::find(&disk, &found.targets, wanted)? else {
         match (wanted.position, wanted.from) {
             (Some(position), _) => bail!("position {position} is beyond the end of the file"),
             (_, Some(Bound::Offset(offset))) => bail!("there is no batch at or after offset {offset}"),

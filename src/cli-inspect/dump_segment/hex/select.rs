@@ -2,6 +2,7 @@
 
 use std::io;
 use std::ops::Range;
+use std::sync::Arc;
 
 use anyhow::Context as _;
 use klamm_log_reader::inspect::{LogWalk, Step};
@@ -59,7 +60,7 @@ impl Chosen {
 }
 
 pub(super) fn find<'t>(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     targets: &'t [Target],
     wanted: Wanted,
 ) -> anyhow::Result<Option<(&'t Target, Chosen)>> {
@@ -80,12 +81,12 @@ pub(super) fn find<'t>(
 
 /// `limit` is the base offset of the next segment.
 fn find_in(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     target: &Target,
     wanted: Wanted,
     limit: Option<Offset>,
 ) -> io::Result<Option<Chosen>> {
-    let file = target.open(disk)?;
+    let file = target.open(&**disk)?;
     let mut walk = LogWalk::new(&*file, 0, u64::MAX)?;
     if let Some(base) = target.segment() {
         walk = walk.within(base, limit);
@@ -93,7 +94,8 @@ fn find_in(
     // An intact batch and the damage after it wait here until the next intact batch is known.
     let (mut waiting, mut expected) = (Vec::<Chosen>::new(), target.segment());
     loop {
-        let step = walk.next()?.map(|step| describe(&step));
+        let is_unused = |step: &Step<'_>| matches!(step, Step::Unreadable(bytes) if target.is_preallocated(disk, &*file, bytes));
+        let step = walk.next()?.filter(|step| !is_unused(step)).map(|step| describe(&step));
         let next = step.as_ref().and_then(|step| Some(step.intact.as_ref()?.0.start));
         if step.is_none() || next.is_some() {
             let end = waiting.last().map_or(0, |last| last.bytes.end);

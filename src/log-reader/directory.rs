@@ -1,0 +1,172 @@
+//! A log directory that is read without its lock: its state, its checkpoints and its partition directories.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use klamm_storage::checkpoint::{
+    self, CLEAN_SHUTDOWN_FILE, CheckpointError, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
+    RECOVERY_POINT_FILE,
+};
+use klamm_storage::disk::{Disk, DiskSpace, read_small};
+use klamm_storage::{PartitionDir, StorageError};
+use klamm_types::{Offset, TopicPartition};
+
+/// The state of a log directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// The last broker shut down cleanly, so everything must be consistent.
+    Clean,
+    /// There is no clean shutdown file; the next startup recovers the logs.
+    Unclean,
+    /// A broker holds the lock, so files may change while they are read.
+    Running,
+    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
+    /// normal.
+    Copy,
+}
+
+impl State {
+    /// The name in the summary.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Clean => "clean",
+            Self::Unclean => "not marked clean",
+            Self::Running => "in use",
+            Self::Copy => "a copy",
+        }
+    }
+}
+
+/// The current state of a log directory.
+pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
+    if disk.is_locked(&path.join(LOCK_FILE))? {
+        return Ok(State::Running);
+    }
+    stopped_state_of(disk, path)
+}
+
+fn stopped_state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
+    let exists = |name: &str| Ok::<_, io::Error>(disk.stat(&path.join(name))?.is_some());
+    if exists(CLEAN_SHUTDOWN_FILE)? {
+        return Ok(State::Clean);
+    }
+    let is_broker_directory =
+        exists(META_PROPERTIES_FILE)? || exists(RECOVERY_POINT_FILE)? || exists(LOCK_FILE)?;
+    Ok(if is_broker_directory { State::Unclean } else { State::Copy })
+}
+
+/// A log directory, not locked.
+#[derive(Debug, Clone)]
+pub struct DirectoryReader {
+    pub(crate) disk: Arc<dyn Disk>,
+    path: PathBuf,
+    /// Cached at first use.
+    recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
+}
+
+impl DirectoryReader {
+    pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Self, StorageError> {
+        disk.list(path).map_err(|error| match error.kind() {
+            io::ErrorKind::NotADirectory => {
+                StorageError::Refused(format!("{} is not a directory", path.display()))
+            }
+            _ => StorageError::io("read", path)(error),
+        })?;
+        Ok(Self::at(disk, path))
+    }
+
+    pub(crate) fn at(disk: Arc<dyn Disk>, path: &Path) -> Self {
+        Self { disk, path: path.to_owned(), recovery_points: Arc::default() }
+    }
+
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub fn space(&self) -> Result<DiskSpace, StorageError> {
+        self.disk.space(&self.path).map_err(StorageError::io("read", &self.path))
+    }
+
+    /// Returns `None` if the directory was never formatted.
+    pub fn meta_properties(&self) -> Result<Option<MetaProperties>, StorageError> {
+        self.parsed(&self.path.join(META_PROPERTIES_FILE), MetaProperties::parse)
+    }
+
+    /// Whether the last broker shut down cleanly, and none has started since.
+    pub fn is_clean(&self) -> Result<bool, StorageError> {
+        Ok(self.size_of(CLEAN_SHUTDOWN_FILE)?.is_some())
+    }
+
+    /// Whether a broker or a writing command holds the lock.
+    pub fn is_in_use(&self) -> Result<bool, StorageError> {
+        let path = self.path.join(LOCK_FILE);
+        match self.disk.is_locked(&path) {
+            // A user who cannot open the lock file may still read the logs.
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(!self.is_clean()?),
+            is_locked => is_locked.map_err(StorageError::io("read", &path)),
+        }
+    }
+
+    pub(crate) fn state(&self) -> Result<State, StorageError> {
+        if self.is_in_use()? {
+            return Ok(State::Running);
+        }
+        stopped_state_of(&*self.disk, &self.path).map_err(StorageError::io("read", &self.path))
+    }
+
+    pub(crate) fn size_of(&self, name: &str) -> Result<Option<u64>, StorageError> {
+        let path = self.path.join(name);
+        Ok(self.disk.stat(&path).map_err(StorageError::io("read", &path))?.map(|stat| stat.len))
+    }
+
+    /// The recovery point as of the first call; `None` if the checkpoint has no entry.
+    #[must_use]
+    pub fn recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
+        let points =
+            self.recovery_points.get_or_init(|| self.checkpoint(RECOVERY_POINT_FILE).unwrap_or_default());
+        points.get(partition).copied()
+    }
+
+    /// Like [`Self::recovery_point`], but reads the checkpoint again.
+    pub(crate) fn current_recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.checkpoint(RECOVERY_POINT_FILE).ok()?.get(partition).copied()
+    }
+
+    /// Reads an offset checkpoint by file name; empty if the file is missing.
+    pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
+        Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
+    }
+
+    /// The partition directories, sorted.
+    pub fn dirs(&self) -> Result<Vec<PartitionDir>, StorageError> {
+        let entries = self.disk.list(&self.path).map_err(StorageError::io("read", &self.path))?;
+        let dirs = entries.iter().filter(|entry| entry.is_dir);
+        let mut dirs: Vec<PartitionDir> =
+            dirs.filter_map(|entry| PartitionDir::parse(&self.path.join(&entry.name))).collect();
+        dirs.sort_by(|a, b| (&a.partition, a.kind).cmp(&(&b.partition, b.kind)));
+        Ok(dirs)
+    }
+
+    fn parsed<T>(
+        &self,
+        path: &Path,
+        parse: impl FnOnce(&[u8]) -> Result<T, CheckpointError>,
+    ) -> Result<Option<T>, StorageError> {
+        let bytes = read_small(&*self.disk, path).map_err(StorageError::io("read", path))?;
+        parse_file(bytes, path, parse)
+    }
+}
+
+/// Parses the content of the file at `path`, if there is one.
+pub(crate) fn parse_file<T>(
+    bytes: Option<Vec<u8>>,
+    path: &Path,
+    parse: impl FnOnce(&[u8]) -> Result<T, CheckpointError>,
+) -> Result<Option<T>, StorageError> {
+    let parsed = bytes.map(|bytes| parse(&bytes)).transpose();
+    parsed.map_err(|error| StorageError::corrupt(path, error.to_string()))
+}

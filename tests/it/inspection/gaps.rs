@@ -1,0 +1,195 @@
+//! What counts as a loss: every reader gives the same verdict on gaps, on segments of another log, and on preallocated
+//! space.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use super::{Desk, copy, of_kafka, segment};
+use crate::serving::{Said, run};
+
+impl Desk {
+    /// Creates the topic `t`, in which each `produce` starts a segment.
+    fn with_topic(settings: &[&str]) -> Self {
+        let desk = Self::new();
+        let settings = settings.iter().chain(&["segment.ms=1"]).flat_map(|setting| ["--config", setting]);
+        let line = ["topics", "create", "t", "-p", "2", "-d", "d"].into_iter().chain(settings);
+        desk.klamm(&line.collect::<Vec<_>>()).well();
+        desk
+    }
+
+    /// Writes one batch with the keys and values `name0`, `name1` and so on.
+    fn produce(&self, partition: &str, name: &str, count: usize) {
+        self.save(
+            "input",
+            (0..count).map(|number| format!("{name}{number}:{name}{number}\n")).collect::<String>(),
+        );
+        run(&mut self.command(&["produce", "t", "input", "-K", ":", "-p", partition, "-d", "d"])).well();
+    }
+
+    /// What each reader says about partition 0.
+    fn read_all(&self) -> [Said; 5] {
+        [
+            &["consume", "t", "-p", "0", "-e", "-d", "d"][..],
+            &["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"],
+            &["consume", "d/t-0"],
+            &["dump-segment", "d/t-0", "-f", "%s\\n"],
+            &["verify", "d"],
+        ]
+        .map(|line| self.klamm(line))
+    }
+
+    fn remove_segment(&self, base: i64) {
+        for extension in ["log", "index", "timeindex", "snapshot"] {
+            let _ = fs::remove_file(self.path(&segment("d/t-0", base)).with_extension(extension));
+        }
+    }
+
+    /// Copies these files of a segment of partition 1 to partition 0.
+    fn copy_in(&self, base: i64, extensions: &[&str]) {
+        for extension in extensions {
+            let [from, to] =
+                ["d/t-1", "d/t-0"].map(|dir| self.path(&segment(dir, base)).with_extension(extension));
+            fs::copy(from, to).unwrap();
+        }
+    }
+}
+
+/// Leaves only the first record of the file's only batch, as a cleaner would.
+fn keep_first_record(path: &Path) {
+    let mut batch = fs::read(path).unwrap();
+    batch.truncate(62 + usize::from(batch[61] / 2));
+    let length = batch.len() as i32 - 12;
+    batch[8..12].copy_from_slice(&length.to_be_bytes());
+    batch[57..61].copy_from_slice(&1i32.to_be_bytes());
+    let crc = crc32c::crc32c(&batch[21..]);
+    batch[17..21].copy_from_slice(&crc.to_be_bytes());
+    fs::write(path, batch).unwrap();
+}
+
+#[test]
+fn one_batch_with_fewer_records_than_offsets_excuses_no_missing_segment() {
+    for settings in [&[][..], &["cleanup.policy=compact", "min.compaction.lag.ms=9000000000000"]] {
+        let desk = Desk::with_topic(settings);
+        for name in ["a", "b", "c", "d"] {
+            desk.produce("0", name, 2);
+        }
+        desk.remove_segment(2);
+        keep_first_record(&desk.path(&segment("d/t-0", 4)));
+        for said in desk.read_all() {
+            assert_eq!(said.code, Some(3), "{said:?}");
+            assert!((said.out + &said.err).contains("offsets 2 to 3"), "{settings:?}");
+        }
+    }
+}
+
+#[test]
+fn a_copied_partition_has_the_gaps_of_its_cleaner_but_no_others() {
+    let desk = Desk::new();
+    fs::create_dir(desk.path("d")).unwrap();
+    copy(of_kafka("clean/compacted-0").as_ref(), &desk.path("d/t-0"));
+    for said in desk.read_all() {
+        assert_eq!((said.code, said.err.as_str()), (Some(0), ""), "{said:?}");
+    }
+    fs::remove_dir_all(desk.path("d/t-0")).unwrap();
+    copy(of_kafka("clean/segments-0").as_ref(), &desk.path("d/t-0"));
+    desk.remove_segment(60);
+    for said in desk.read_all() {
+        assert_eq!(said.code, Some(3), "{said:?}");
+    }
+}
+
+/// Partition 0 has the segments 0, 3 and 6, and partition 1 has segments of these sizes.
+fn two_partitions(counts: [usize; 3]) -> Desk {
+    let desk = Desk::with_topic(&[]);
+    for (name, count) in ["a", "b", "c"].into_iter().zip(counts) {
+        desk.produce("0", name, 3);
+        desk.produce("1", "other", count);
+    }
+    desk
+}
+
+#[test]
+fn a_segment_of_another_partition_is_reported_and_not_read() {
+    let with_indexes = &["log", "index", "timeindex"][..];
+    let cases = [
+        ([3, 3, 3], 3, &["log"][..]),
+        ([3, 3, 3], 0, with_indexes),
+        ([3, 3, 3], 6, &["log"]),
+        ([3, 5, 3], 3, with_indexes),
+        ([3, 3, 5], 6, with_indexes),
+    ];
+    for (counts, base, extensions) in cases {
+        let desk = two_partitions(counts);
+        desk.copy_in(base, extensions);
+        for said in desk.read_all() {
+            let text = format!("{}{}", said.out, said.err);
+            assert!(
+                matches!(said.code, Some(1 | 3)) && !said.out.contains("other0"),
+                "{counts:?} {base}: {said:?}"
+            );
+            assert!(
+                text.contains(&format!("{base:020}.log")) && text.contains("another partition"),
+                "{text}"
+            );
+        }
+        let rescued = desk.klamm(&["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"]).out;
+        assert_eq!(rescued.lines().count(), 6, "{counts:?} {base}: {rescued}");
+        desk.klamm(&["verify", "--repair", "d"]).failed(3);
+        desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+    }
+}
+
+#[test]
+fn a_segment_of_another_partition_hides_no_record_under_a_name_of_its_own() {
+    let desk = two_partitions([4, 4, 1]);
+    desk.copy_in(4, &["log", "index", "timeindex"]);
+    let said = desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
+    assert_eq!(said.out, "a0\na1\na2\nb0\nb1\nb2\nc0\nc1\nc2\n");
+    assert!(said.err.contains("00000000000000000004.log"), "{said:?}");
+    desk.klamm(&["verify", "d"]).failed(3);
+}
+
+#[test]
+fn the_indexes_of_another_partition_hide_no_record() {
+    let desk = two_partitions([3, 3, 3]);
+    desk.copy_in(3, &["index", "timeindex"]);
+    let said = desk.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]);
+    assert_eq!((said.code, said.out.lines().count(), said.err.as_str()), (Some(0), 9, ""));
+}
+
+/// Two segments, of which the one at `base` ends in zeros.
+fn with_zeros(base: i64, is_clean: bool) -> Desk {
+    let desk = Desk::with_topic(&[]);
+    desk.produce("0", "a", 2);
+    desk.produce("0", "b", 2);
+    File::options().write(true).open(desk.path(&segment("d/t-0", base))).unwrap().set_len(1 << 20).unwrap();
+    if !is_clean {
+        fs::remove_file(desk.path("d/.kafka_cleanshutdown")).unwrap();
+    }
+    desk
+}
+
+#[test]
+fn the_preallocated_end_of_a_log_that_was_not_shut_down_is_no_loss() {
+    let desk = with_zeros(2, false);
+    let files = [0, 2].map(|base| segment("d/t-0", base));
+    let [readers @ .., verified] = desk.read_all();
+    for said in readers.into_iter().chain([desk.klamm(&["consume", &files[0], &files[1]])]) {
+        assert_eq!((said.code, said.out.as_str(), said.err.as_str()), (Some(0), "a0\na1\nb0\nb1\n", ""));
+    }
+    verified.well();
+    for view in ["--summary", "--batches", "--next-intact", "--deep-iteration", "--hex"] {
+        desk.klamm(&["dump-segment", &files[1], view]).well();
+    }
+}
+
+#[test]
+fn zeros_are_damage_after_a_clean_shutdown_and_in_place_of_synced_records() {
+    let overwritten = with_zeros(2, false);
+    overwritten.save(&segment("d/t-0", 2), vec![0; 1 << 20]);
+    for desk in [with_zeros(2, true), overwritten] {
+        for said in desk.read_all().into_iter().chain([desk.klamm(&["consume", &segment("d/t-0", 2)])]) {
+            assert_eq!(said.code, Some(3), "{said:?}");
+        }
+    }
+}
