@@ -61,19 +61,9 @@ impl Conditions {
         self.queries.is_empty()
     }
 
-    /// [`Self::holds_in`] for a record whose partition is not known.
-    pub fn holds(
-        &mut self,
-        topic: &str,
-        decoded: &Decoded,
-        record: &RecordRef<'_>,
-    ) -> Result<bool, QueryError> {
-        self.holds_in(topic, None, decoded, record)
-    }
-
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
     /// counted.
-    pub fn holds_in(
+    pub fn holds(
         &mut self,
         topic: &str,
         partition: Option<i32>,

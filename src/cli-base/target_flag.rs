@@ -1,5 +1,7 @@
 //! Repeats a command's `-b` or `-d` in the commands that its messages suggest.
 
+use std::path::Path;
+
 use crate::args::{Connection, Target};
 
 impl Connection {
@@ -9,10 +11,14 @@ impl Connection {
     pub fn target_flag(&self) -> String {
         match (&self.bootstrap, self.target()) {
             (Some(bootstrap), _) => format!(" -b {}", shell_word(bootstrap)),
-            (None, Ok(Target::Dir(dir))) => format!(" -d {}", shell_word(&dir.display().to_string())),
+            (None, Ok(Target::Dir(dir))) => directory_flag(&dir),
             (None, _) => String::new(),
         }
     }
+}
+
+pub(crate) fn directory_flag(dir: &Path) -> String {
+    format!(" -d {}", shell_word(&dir.display().to_string()))
 }
 
 fn shell_word(text: &str) -> String {

@@ -18,11 +18,11 @@ use klamm_record::{BatchHeader, BatchRef, DecompressionLimits, NO_TIMESTAMP, Scr
 use klamm_storage::disk::DiskFile;
 use klamm_storage::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix};
 use klamm_storage::scan::{LOOKUP_WINDOW, ScanError, Scanner};
+use klamm_storage::source::{SegmentFile, SegmentSource, bases_in};
 use klamm_storage::{DamageKind, MIRROR_FILE, StorageError};
 use klamm_types::{Offset, TopicName};
 
 use crate::State;
-use crate::source::{SegmentFile, SegmentSource, bases_in};
 
 /// A topic's `cleanup.policy`, if known. It determines whether gaps are expected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -241,7 +241,7 @@ fn starts_without_key(batch: &BatchRef<'_>) -> bool {
 }
 
 /// Whether a cleaner wrote this batch. The empty batches from a repair have no timestamp.
-pub(crate) fn shows_compaction(header: &BatchHeader) -> bool {
+fn shows_compaction(header: &BatchHeader) -> bool {
     let is_of_repair = header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP;
     (header.record_count <= header.last_offset_delta && !is_of_repair) || header.delete_horizon_ms().is_some()
 }

@@ -4,18 +4,21 @@
 //! delete and compact concurrently.
 //!
 //! [`DirectoryReader`] is a log directory. [`LogReader`] is one log, whose files come from a [`SegmentSource`]. Every
-//! reader finds batches with [`klamm_storage::scan`], and asks [`GapDetector`] whether a gap is a loss.
+//! reader finds batches with [`klamm_storage::scan`], decides transactions with [`TransactionOutcomes`], and asks
+//! [`GapDetector`] whether a gap is a loss. The first two are defined in `storage`, because recovery uses them too.
 
 mod directory;
 mod gaps;
 pub mod inspect;
 mod log;
+mod lone_segments;
 mod preallocation;
-mod source;
 pub mod verify;
 
 pub use directory::{DirectoryReader, State, state_of};
 pub use gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict};
-pub use log::{LogCursor, LogReader};
+pub use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
+pub use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
+pub use log::{LogCursor, LogReader, LogTransactions, OpenTransactions, ReadAhead};
+pub use lone_segments::{LoneSegment, LoneSegments, has_original_name};
 pub use preallocation::is_preallocated;
-pub use source::{LoneSegment, LoneSegments, PartitionFiles, SegmentFile, SegmentSource, has_original_name};

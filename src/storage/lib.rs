@@ -38,6 +38,7 @@ mod region;
 mod reserved_space;
 pub mod scan;
 mod segment;
+pub mod source;
 mod time_index;
 pub mod transaction_index;
 mod verifications;

@@ -9,8 +9,8 @@ use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk};
 use klamm_types::{Offset, TopicName, TopicPartition, plural};
 
-use super::Directory;
 use super::findings::{Finding, Severity};
+use super::{Directory, TRANSACTION_LOG};
 use crate::queries::{EARLIEST, LATEST};
 
 /// Fails if `dir` is a partition directory, and suggests its log directory instead.
@@ -159,6 +159,7 @@ impl Directory {
             self.report_damage_at(partition, EARLIEST);
             self.report_damage_at(partition, LATEST);
         }
+        let entries = if topic == TRANSACTION_LOG { "transactions" } else { "groups" };
         for absence_reason in
             [AbsenceReason::Lost, AbsenceReason::OtherDirectory, AbsenceReason::OtherBrokers]
         {
@@ -166,7 +167,7 @@ impl Directory {
                 absent.iter().filter(|partition| self.absence_reason(partition) == absence_reason);
             let Some(first) = those.next() else { continue };
             let subject =
-                format!("the groups in {} of {topic} are omitted", plural(1 + those.count(), "partition"));
+                format!("the {entries} in {} of {topic} are omitted", plural(1 + those.count(), "partition"));
             self.absence(first).about(&subject).report();
         }
         Ok(here)

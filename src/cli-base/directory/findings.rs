@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
 
 use klamm_storage::{Damage, DamageKind};
 use klamm_types::Offset;
@@ -54,16 +53,6 @@ impl Finding {
             offsets.end
         );
         (!offsets.is_empty()).then(|| Self::new(Severity::Failure, text))
-    }
-
-    /// For a read that ends at the open transaction that starts at `offset`, in the log directory `dir` or in a cluster.
-    pub fn of_open_transaction(offset: Offset, dir: Option<&Path>) -> Self {
-        let flag = dir.map(|dir| format!(" -d {}", dir.display())).unwrap_or_default();
-        let text = format!(
-            "an open transaction hides the records from offset {offset} on; '--uncommitted' includes them. If its \
-             writer is gone, 'klamm transactions list{flag}' names it, and 'klamm transactions terminate' aborts it"
-        );
-        Self::new(Severity::Warning, text)
     }
 
     /// Prefixes the text with what the finding means for the command.

@@ -16,9 +16,7 @@ mod metadata;
 mod omissions;
 mod records;
 mod salvage;
-mod stable;
 mod stream;
-mod transactions;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,6 +28,7 @@ pub use findings::{Finding, Severity, with_findings};
 use klamm_config::{BrokerConfig, DescribedConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, PartitionRegistration};
+use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{
     Damage, DamageKind, DirKind, Disk, METADATA_TOPIC, PartitionDir, RealDisk, StorageError,
@@ -47,6 +46,8 @@ use crate::partitions::no_such_topic;
 use crate::queries::{EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, ReplicaSize};
 use crate::quotas::{QuotaEntity, Quotas};
 use crate::topics::{PartitionView, TopicView};
+
+const TRANSACTION_LOG: &str = "__transaction_state";
 
 #[derive(Debug)]
 pub struct Directory {
@@ -209,6 +210,19 @@ impl Directory {
         }
         let high_watermark = self.reader.checkpoint(HIGH_WATERMARK_FILE)?.get(partition).copied();
         Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
+    }
+
+    /// The first offset of the oldest transaction that is open at `end`, or else `end`.
+    pub fn last_stable_offset(&self, partition: &TopicPartition, end: Offset) -> anyhow::Result<Offset> {
+        let never_had_transactions = !self.is_metadata_damaged
+            && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
+            // A backup has the transactions of its source, without their coordinator.
+            && !self.path().join(MARKER_FILE).exists();
+        // A salvage continues after an open transaction.
+        if never_had_transactions || self.salvage.is_some() {
+            return Ok(end);
+        }
+        Ok(self.log(partition)?.map_or(Ok(end), |log| log.last_stable_offset(end))?)
     }
 
     fn is_replicated(&self, partition: &TopicPartition) -> bool {

@@ -1,13 +1,13 @@
-//! Collects the offsets that a salvage cannot print, to list them at the end of each partition.
+//! Collects the offsets that a reader cannot print, to list them at the end of each partition.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
-use klamm_log_reader::inspect::{Runs, TransactionOutcome};
+use klamm_log_reader::TransactionOutcome;
+use klamm_log_reader::inspect::Runs;
 use klamm_record::BatchHeader;
 use klamm_types::{Offset, ProducerId, plural};
 
-use super::transactions::TxnOutcome;
 use super::{Finding, Severity};
 
 #[derive(Debug, Default)]
@@ -32,18 +32,16 @@ impl Omissions {
         }
     }
 
-    /// Only committed records are printed. Unlike a consumer, a salvage continues after an open transaction, because
-    /// its marker will never arrive.
-    pub(super) fn decide(
+    /// Notes a transactional batch that is skipped although it was not aborted.
+    pub(super) fn add_skipped(
         &mut self,
         header: &BatchHeader,
         outcome: TransactionOutcome,
         notices: &mut VecDeque<Finding>,
-    ) -> TxnOutcome {
+    ) {
         let (producer, offsets) = (header.producer_id, header.base_offset..header.next_offset());
         match outcome {
-            TransactionOutcome::Committed => return TxnOutcome::Committed,
-            TransactionOutcome::Aborted => {}
+            TransactionOutcome::Committed | TransactionOutcome::Aborted => {}
             TransactionOutcome::Open => self.open.add(offsets),
             TransactionOutcome::Unknown => {
                 if self.reported.insert(producer) {
@@ -57,7 +55,6 @@ impl Omissions {
                 self.undecided.add(offsets);
             }
         }
-        TxnOutcome::Aborted
     }
 
     pub(super) fn summary(self) -> Vec<Finding> {

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, up_convert};
-use klamm_log_reader::{LogCursor, LogReader};
+use klamm_log_reader::{LogCursor, LogReader, LogTransactions, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, RealDisk, StorageError};
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::omissions::Omissions;
-use super::transactions::{TxnOutcome, TxnOutcomes};
 use super::{Directory, Finding, Severity};
+use crate::target_flag::directory_flag;
+use crate::transactions::hidden;
 
 pub struct PartitionReader {
     directory: Arc<Directory>,
@@ -25,8 +26,10 @@ pub struct PartitionReader {
     cursor: LogCursor,
     position: i64,
     read_bytes: usize,
-    outcomes: TxnOutcomes,
-    /// What a salvage has left out so far.
+    transactions: LogTransactions,
+    /// The open transaction at which the last read stopped.
+    blocked: Option<Blocked>,
+    /// What has been left out so far.
     omissions: Omissions,
     stage: Stage,
     /// Delivered before any further records.
@@ -35,6 +38,16 @@ pub struct PartitionReader {
     is_of_whole_topic: bool,
     /// Whether a corrupt batch is a notice instead of the end of the partition.
     skips_corrupt: bool,
+}
+
+/// How long a transaction may hold up a following reader before that is worth a warning, if its writer may be alive.
+const TRANSACTION_PATIENCE_MS: i64 = 30_000;
+
+#[derive(Debug, Clone, Copy)]
+struct Blocked {
+    offset: Offset,
+    since_ms: i64,
+    has_warned: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,11 +78,12 @@ impl PartitionReader {
             topic: assignment.partition.topic.as_str().into(),
             topic_id: log.topic_id().ok().flatten(),
             cursor: log.cursor(Offset(assignment.start)).checking_segments(),
+            transactions: log.transactions(),
             log,
             position: assignment.start,
             read_bytes,
             assignment,
-            outcomes: TxnOutcomes::default(),
+            blocked: None,
             omissions: Omissions::default(),
             stage: Stage::Opened,
             notices: VecDeque::new(),
@@ -266,7 +280,7 @@ impl PartitionReader {
 
     fn jump(&mut self, to: i64) -> ConsumerEvent {
         self.cursor.seek(Offset(to));
-        self.outcomes = TxnOutcomes::default();
+        self.transactions = self.log.transactions();
         ConsumerEvent::PositionReset {
             partition: self.partition(),
             from: std::mem::replace(&mut self.position, to),
@@ -288,9 +302,16 @@ impl PartitionReader {
                 batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
             if is_committed_only && header.is_transactional() && !header.is_control() {
                 match self.outcome(&header, Offset(end))? {
-                    TxnOutcome::Open => break,
-                    TxnOutcome::Aborted => aborted.push((header.producer_id.0, header.base_offset.0)),
-                    TxnOutcome::Committed => {}
+                    TransactionOutcome::Committed => {}
+                    // A salvage continues after an open transaction, because its marker will never arrive.
+                    TransactionOutcome::Open if self.directory.salvage.is_none() => {
+                        self.note_open_transaction(&header);
+                        break;
+                    }
+                    outcome => {
+                        self.omissions.add_skipped(&header, outcome, &mut self.notices);
+                        aborted.push((header.producer_id.0, header.base_offset.0));
+                    }
                 }
             }
             whole += header.size();
@@ -313,18 +334,34 @@ impl PartitionReader {
         }))
     }
 
-    fn outcome(&mut self, header: &BatchHeader, end: Offset) -> Result<TxnOutcome, ConsumeError> {
+    fn outcome(&mut self, header: &BatchHeader, end: Offset) -> Result<TransactionOutcome, ConsumeError> {
         if let Some(salvage) = &self.directory.salvage {
-            let outcome = salvage.outcome(&self.assignment.partition, header).map_err(unreadable)?;
-            return Ok(self.omissions.decide(header, outcome, &mut self.notices));
+            return salvage.outcome(&self.assignment.partition, header).map_err(unreadable);
         }
-        let outcome = self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)?;
-        if outcome != TxnOutcome::Open || self.assignment.end.is_none() {
+        let (producer, offset) = (header.producer_id, header.base_offset);
+        let outcome = self.transactions.outcome(producer, offset, end).map_err(unreadable)?;
+        if outcome != TransactionOutcome::Open || self.assignment.end.is_none() {
             return Ok(outcome);
         }
         // The marker may be after the range that is being read.
         let end = self.directory.end_offset(&self.assignment.partition, &self.log).map_err(unreadable)?;
-        self.outcomes.of(header, &self.log, end, &mut self.notices).map_err(unreadable)
+        self.transactions.outcome(producer, offset, end).map_err(unreadable)
+    }
+
+    /// Warns that the read ends at this batch. For a following reader that is normal, so it warns only after
+    /// a long wait, or if no process holds the directory that could end it.
+    fn note_open_transaction(&mut self, header: &BatchHeader) {
+        let (offset, now_ms) = (header.base_offset, SystemClock::new().now_ms());
+        let first_seen = Blocked { offset, since_ms: now_ms, has_warned: false };
+        let mut blocked = self.blocked.filter(|blocked| blocked.offset == offset).unwrap_or(first_seen);
+        let is_stuck =
+            || now_ms - blocked.since_ms >= TRANSACTION_PATIENCE_MS || !self.log.is_in_use().unwrap_or(true);
+        if !blocked.has_warned && (self.assignment.end.is_some() || is_stuck()) {
+            blocked.has_warned = true;
+            let text = hidden::description(offset.0, &directory_flag(self.directory.path()));
+            self.notices.push_back(Finding::new(Severity::Warning, text));
+        }
+        self.blocked = Some(blocked);
     }
 
     /// Whether the partition directory is gone or belongs to a recreated topic.

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, bail};
-use klamm_log_reader::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
-use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles};
+use klamm_log_reader::inspect::{Content, first_intact};
+use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles, TransactionOutcome, TransactionOutcomes};
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
@@ -60,7 +60,7 @@ impl Salvage {
             return Ok(outcomes.of(header));
         }
         let whole = self.chosen.get(partition).map(|chosen| &chosen.whole);
-        let outcomes = whole.unwrap_or(log).transaction_outcomes(&*RealDisk::new())?;
+        let outcomes = whole.unwrap_or(log).transaction_outcomes()?;
         Ok(known.get_or_init(|| outcomes).of(header))
     }
 

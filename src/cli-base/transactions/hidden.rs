@@ -1,4 +1,4 @@
-//! Warns when a `read_committed` read through a broker ends at an open transaction, before the end of the log.
+//! Warns when a `read_committed` read ends at an open transaction, before the end of the log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -62,8 +62,12 @@ async fn end_offsets(
 /// `target` is the command's [`crate::args::Connection::target_flag`].
 #[must_use]
 pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String {
+    format!("{partition}: {}", description(offset, target))
+}
+
+pub(crate) fn description(offset: i64, target: &str) -> String {
     format!(
-        "{partition}: an open transaction hides the records from offset {offset} on; 'klamm transactions list{target}' \
-         shows its id, and 'klamm transactions terminate ID --execute{target}' aborts it"
+        "an open transaction hides the records from offset {offset} on; 'klamm transactions list{target}' shows its \
+         id, and 'klamm transactions terminate ID --execute{target}' aborts it"
     )
 }

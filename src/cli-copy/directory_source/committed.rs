@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_record::{Batch, Codec, DecompressionLimits, OwnedRecords, Record};
+use klamm_log_reader::{OpenTransactions, ReadAhead, TransactionOutcome};
+use klamm_record::{Batch, BatchHeader, Codec, DecompressionLimits, OwnedRecords, Record};
 use klamm_types::{Offset, ProducerId};
 
-use super::log::{Batches, ReadError, StoredLog};
-use super::transactions::Outcomes;
+use super::log::{Batches, READ_BYTES, ReadError, StoredLog};
 
 #[derive(Debug)]
 pub struct CommittedRecords {
     batches: Batches,
-    outcomes: Outcomes,
+    ahead: ReadAhead,
+    /// What `ahead` reads from.
+    batches_ahead: Batches,
+    open: OpenTransactions,
     /// The rest of the current batch, and its base offset.
     records: Option<(OwnedRecords, Offset)>,
     codec: Codec,
@@ -36,7 +39,9 @@ impl CommittedRecords {
     pub fn new(log: &StoredLog, wanted: BTreeSet<Offset>) -> Self {
         Self {
             batches: log.read_from(log.offsets.start),
-            outcomes: Outcomes::default(),
+            ahead: ReadAhead::default(),
+            batches_ahead: log.read_from(log.offsets.start),
+            open: OpenTransactions::default(),
             records: None,
             codec: Codec::None,
             peeked: None,
@@ -101,7 +106,7 @@ impl CommittedRecords {
     /// Call when [`Self::peek`] has returned `None`.
     pub fn totals(mut self) -> Totals {
         self.number_wanted(Offset(i64::MAX));
-        Totals { open: self.outcomes.open(), numbers: self.numbers }
+        Totals { open: self.open.into_sorted(), numbers: self.numbers }
     }
 
     fn number_wanted(&mut self, up_to: Offset) {
@@ -136,13 +141,24 @@ impl CommittedRecords {
         while let Some(batch) = self.batches.next_batch()? {
             self.read_bytes += batch.bytes.len() as u64;
             let header = &batch.header;
-            if header.is_control() {
-                self.outcomes.pass_marker(header);
-            } else if !header.is_transactional() || self.outcomes.is_committed(self.batches.log(), header)? {
+            self.open.add(header);
+            if !header.is_control() && (!header.is_transactional() || self.is_committed(header)?) {
                 return Ok(Some(batch));
             }
         }
         Ok(None)
+    }
+
+    /// Whether a transactional batch is committed within the log.
+    fn is_committed(&mut self, header: &BatchHeader) -> Result<bool, ReadError> {
+        let batches = &mut self.batches_ahead;
+        let outcome = self.ahead.outcome(header.producer_id, header.base_offset, |from| {
+            if batches.next_offset() < from {
+                *batches = batches.log().read_from(from);
+            }
+            batches.next_chunk(READ_BYTES)
+        })?;
+        Ok(outcome == TransactionOutcome::Committed)
     }
 }
 

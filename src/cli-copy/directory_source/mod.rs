@@ -5,7 +5,6 @@ mod committed;
 mod log;
 mod plain;
 mod reading;
-mod transactions;
 
 use std::collections::BTreeMap;
 use std::path::Path;

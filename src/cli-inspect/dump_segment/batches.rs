@@ -176,7 +176,7 @@ impl Log<'_, '_> {
         let omission = self.dump.restore.as_mut().and_then(|restore| match is_repeated {
             true => Some(Omission::Repeated),
             false => {
-                restore.omission(&*self.dump.disk, &batch.header, self.target, self.following, self.coverage)
+                restore.omission(&self.dump.disk, &batch.header, self.target, self.following, self.coverage)
             }
         });
         let mut records = match batch.records(&LIMITS, scratch) {
@@ -231,10 +231,11 @@ impl Log<'_, '_> {
             }
         };
         let shown = decoded.over(record);
+        let partition = target.partition.as_ref().map(|it| it.partition);
         match dump
             .conditions
             .as_mut()
-            .map_or(Ok(true), |conditions| conditions.holds(topic, &decoded, record))
+            .map_or(Ok(true), |conditions| conditions.holds(topic, partition, &decoded, record))
         {
             Ok(true) => dump.lines.record(dump.output, target, line, &shown).map_err(DumpError::Output)?,
             Ok(false) => {}

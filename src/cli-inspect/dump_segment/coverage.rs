@@ -135,12 +135,22 @@ impl Coverage {
         log.foreign_segment(segments, slot).ok()?
     }
 
-    /// Whether the enclosing log directory shows that the segment's topic is compacted.
-    pub(super) fn is_compacted(&self, target: &Target) -> bool {
-        let directory = Directory::read(&self.disk, &target.folder().join(".."));
-        let (facts, known) =
-            (directory.as_ref().map(|it| &it.facts), directory.as_ref().and_then(Directory::known));
-        compaction_state(target.partition.as_ref(), facts, known).is_compacted()
+    /// Tells whether a gap after the segment is a loss. Of a renamed file, only the topic's policy is known.
+    pub(super) fn loss_test(&self, target: &Target) -> impl FnMut(&Range<Offset>) -> bool {
+        let mut state = None;
+        move |gap| {
+            let state = *state.get_or_insert_with(|| {
+                let directory = Directory::read(&self.disk, &target.folder().join(".."));
+                let known = directory.as_ref().and_then(Directory::known);
+                compaction_state(target.partition.as_ref(), directory.as_ref().map(|it| &it.facts), known)
+            });
+            if target.segment().is_none() {
+                return !state.is_compacted();
+            }
+            let source = PartitionFiles::new(Arc::clone(&self.disk), &target.folder().join("."));
+            let verdict = GapDetector::new(&source, state).and_then(|mut detector| detector.judge(gap));
+            !matches!(verdict, Ok(GapVerdict::Explained { .. }))
+        }
     }
 
     /// Adds the summary of a log that was read to its end.

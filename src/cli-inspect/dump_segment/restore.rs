@@ -2,9 +2,10 @@
 //! is valid or committed, so all other records are skipped and counted.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
-use klamm_log_reader::inspect::TransactionOutcome;
+use klamm_log_reader::TransactionOutcome;
 use klamm_record::BatchHeader;
 use klamm_storage::Disk;
 
@@ -54,7 +55,7 @@ impl Restore {
     /// Why the records of an intact batch must be skipped, if they must.
     pub(super) fn omission(
         &mut self,
-        disk: &dyn Disk,
+        disk: &Arc<dyn Disk>,
         header: &BatchHeader,
         log: &Target,
         following: &[Target],
@@ -66,7 +67,7 @@ impl Restore {
         if !self.outcomes.covers(log) {
             let later =
                 coverage.partition_dir_of(log).into_iter().flat_map(|(folder, base)| folder.logs_after(base));
-            self.outcomes = Outcomes::read(disk, log, later, following, || coverage.is_compacted(log));
+            self.outcomes = Outcomes::read(disk, log, later, following, coverage.loss_test(log));
         }
         match self.outcomes.of(header) {
             TransactionOutcome::Committed => None,

@@ -1,9 +1,12 @@
 //! Selects the files that determine the outcomes of a log's transactions, and scans them ahead of the dump.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use klamm_log_reader::inspect::{Content, TransactionOutcome, TransactionOutcomes, first_intact};
+use klamm_log_reader::inspect::{Content, first_intact};
+use klamm_log_reader::{PartitionFiles, SegmentSource, TransactionOutcome, TransactionOutcomes};
 use klamm_record::BatchHeader;
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name};
@@ -19,14 +22,14 @@ pub(super) struct Outcomes {
 }
 
 impl Outcomes {
-    /// Scans `log`, the `later` segments in its directory, and those `following` files that continue it. `is_compacted`
-    /// is called only if there is a gap between two of them.
+    /// Scans `log`, the `later` segments in its directory, and those `following` files that continue it. `is_lost`
+    /// judges a gap between two of them.
     pub(super) fn read(
-        disk: &dyn Disk,
+        disk: &Arc<dyn Disk>,
         log: &Target,
         later: impl Iterator<Item = Offset>,
         following: &[Target],
-        is_compacted: impl FnOnce() -> bool,
+        is_lost: impl FnMut(&Range<Offset>) -> bool,
     ) -> Self {
         let mut outcomes = Self::default();
         outcomes.add(disk, log);
@@ -38,12 +41,12 @@ impl Outcomes {
             if outcomes.paths.contains(&next.path) {
                 continue;
             }
-            if !outcomes.is_continued_by(disk, log, next) {
+            if !outcomes.is_continued_by(&**disk, log, next) {
                 break;
             }
             outcomes.add(disk, next);
         }
-        outcomes.known.finish(is_compacted);
+        outcomes.known.finish(is_lost);
         outcomes
     }
 
@@ -66,8 +69,9 @@ impl Outcomes {
         first == self.known.end() || (are_siblings && (first > self.known.end() || first.is_none()))
     }
 
-    fn add(&mut self, disk: &dyn Disk, log: &Target) {
+    fn add(&mut self, disk: &Arc<dyn Disk>, log: &Target) {
         self.paths.insert(log.path.clone());
-        self.known.add(disk, &log.path, log.segment(), log.open(disk));
+        let files = PartitionFiles::new(Arc::clone(disk), &log.folder().join("."));
+        self.known.add(log.open(&**disk), log.segment().map(|base| (&files as &dyn SegmentSource, base)));
     }
 }

@@ -137,7 +137,7 @@ impl Selection {
     ) -> Result<bool, QueryError> {
         let Fetched { topic, partition, .. } = fetched;
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
-            && self.conditions.holds_in(topic, Some(*partition), decoded, record)?)
+            && self.conditions.holds(topic, Some(*partition), decoded, record)?)
     }
 
     /// Reports and skips a record that exceeds a limit. An error in the query itself is fatal, as it would recur.

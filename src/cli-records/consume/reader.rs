@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::directory::{Directory, Finding};
+use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
-use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid};
 
 use super::print::Printer;
 use super::range::Range;
@@ -29,6 +30,8 @@ pub(crate) struct Reader<'a> {
     pub(crate) notices: Notices,
     /// Partitions that were offline at startup and are not read.
     skipped: Vec<TopicPartition>,
+    /// The flag that selects the same source for another command.
+    target: String,
     pub(crate) output: &'a mut Output,
 }
 
@@ -75,6 +78,7 @@ impl Reader<'_> {
             clock,
             notices,
             skipped: Vec::new(),
+            target: connection.target_flag(),
             output,
         };
         let outcome = work(&mut reader);
@@ -120,14 +124,9 @@ impl Reader<'_> {
         // Looked up first, so that records written in the meantime do not appear to be withheld.
         let ends = self.runtime.block_on(self.source.high_watermarks(&partitions))?;
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
-        let dir = match &self.source {
-            Source::Cluster { .. } => None,
-            Source::Directory { directory, .. } => Some(directory.path()),
-        };
         for span in spans.iter().filter(|span| span.end.is_none_or(|end| span.latest < end)) {
             if ends.get(&span.partition).copied().flatten().is_some_and(|end| span.latest < end) {
-                let finding = Finding::of_open_transaction(Offset(span.latest), dir);
-                finding.about(&span.partition.to_string()).report();
+                self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
             }
         }
         Ok(spans)

@@ -7,7 +7,6 @@
 mod content;
 mod indexes;
 mod runs;
-mod transactions;
 mod walk;
 
 pub use content::Content;
@@ -16,5 +15,4 @@ pub use indexes::{
     TransactionIndexFile,
 };
 pub use runs::Runs;
-pub use transactions::{TransactionOutcome, TransactionOutcomes};
 pub use walk::{LogWalk, RawBatch, Step, Unreadable, first_intact};

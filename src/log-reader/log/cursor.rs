@@ -9,13 +9,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
+use klamm_storage::source::SegmentFile;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::Offset;
 
 use super::LogReader;
 use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
 use crate::gaps::{CleanupPolicy, GapCause, GapVerdict};
-use crate::source::SegmentFile;
 
 /// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]

@@ -15,13 +15,14 @@ use std::ops::Range;
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner};
+use klamm_storage::source::SegmentFile;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset, plural};
 
 use super::LogReader;
+use crate::directory::DirectoryReader;
 use crate::gaps::{has_time_entries, missing_at_start};
-use crate::preallocation::TAIL_SEARCH_BYTES;
-use crate::source::SegmentFile;
+use crate::preallocation::{TAIL_SEARCH_BYTES, is_preallocated};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SegmentEnd {
@@ -175,15 +176,20 @@ impl LogReader {
             Some(_) if is_clean => (DamageKind::Missing, next..next),
             None if is_clean && point > Offset::ZERO => return self.damage_after(point),
             _ if is_in_use => return Ok(None),
-            _ if next >= snapshot && end.is_none_or(|end| self.has_no_partial_batch(end)) => return Ok(None),
+            _ if next >= snapshot && end.is_none_or(|end| self.has_no_partial_batch(directory, end)) => {
+                return Ok(None);
+            }
             _ => (DamageKind::Possible, next..snapshot),
         };
         Ok(Some(self.describe_end(end, kind, lost)))
     }
 
-    fn has_no_partial_batch(&self, end: &SegmentEnd) -> bool {
-        let is_unused = |position| self.source.is_preallocated(end.segment.base, position, end.next);
-        end.torn.as_ref().is_none_or(|(position, _)| is_unused(*position))
+    /// Whether the last segment ends with a complete batch, or with preallocated space.
+    fn has_no_partial_batch(&self, directory: &DirectoryReader, end: &SegmentEnd) -> bool {
+        let Some((position, _)) = end.torn else { return true };
+        let Ok(Some(file)) = self.source.open(end.segment.base, Suffix::Log) else { return false };
+        let path = self.source.path(end.segment.base, Suffix::Log);
+        is_preallocated(&directory.disk, &path, &*file, position, end.next)
     }
 
     fn describe_end(&self, end: Option<&SegmentEnd>, kind: DamageKind, lost: Range<Offset>) -> Damage {

@@ -11,11 +11,11 @@ use std::collections::BTreeMap;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use klamm_storage::source::SegmentFile;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::LogReader;
-use crate::source::SegmentFile;
 
 /// What the batches of a segment contradict.
 #[derive(Debug, Default)]

@@ -5,11 +5,11 @@ use klamm_record::BATCH_HEADER_SIZE;
 use klamm_storage::disk::DiskFile;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use klamm_storage::source::SegmentFile;
 use klamm_storage::{DamageKind, StorageError, TimeEntry, TimestampOffset, record_in};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{LogCursor, LogReader};
-use crate::source::SegmentFile;
 
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;

@@ -9,6 +9,7 @@ mod foreign;
 mod indexes;
 mod salvage;
 mod segment_read;
+mod transactions;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,12 +24,13 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::Suffix;
+use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
 use klamm_storage::{Damage, DamageKind, METADATA_TOPIC, StorageError};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 
 use crate::directory::{DirectoryReader, parse_file};
 use crate::gaps::{self, CleanupPolicy, CompactionState, GapDetector, GapVerdict};
-use crate::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
 
 /// One partition's log. Each call sees the current state of its files.
 #[derive(Debug, Clone)]

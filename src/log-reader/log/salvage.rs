@@ -8,13 +8,15 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchHeader};
 use klamm_storage::StorageError;
 use klamm_storage::disk::{Disk, DiskFile};
 use klamm_storage::log_files::Suffix;
+use klamm_storage::outcomes::TransactionOutcomes;
+use klamm_storage::source::{SegmentFile, SegmentSource};
 use klamm_types::{Offset, TopicPartition};
 
 use super::LogReader;
 use super::ends::SegmentEnd;
 use crate::directory::DirectoryReader;
-use crate::inspect::{LogWalk, Step, TransactionOutcomes};
-use crate::source::{SegmentFile, SegmentSource, has_original_name};
+use crate::gaps::GapVerdict;
+use crate::inspect::{LogWalk, Step};
 
 impl LogReader {
     /// Reads a log without the checkpoints of a log directory. Unlike [`LogReader::new`], it reports gaps and an
@@ -34,14 +36,13 @@ impl LogReader {
         Ok(self)
     }
 
-    /// Scans all segments.
-    pub fn transaction_outcomes(&self, disk: &dyn Disk) -> Result<TransactionOutcomes, StorageError> {
+    /// Decides all transactions, whatever the damage. Reads every segment.
+    pub fn transaction_outcomes(&self) -> Result<TransactionOutcomes, StorageError> {
         let mut outcomes = TransactionOutcomes::default();
         for SegmentFile { base, .. } in self.segments()? {
-            let path = self.source.path(base, Suffix::Log);
-            outcomes.add(disk, &path, has_original_name(&path).then_some(base), self.open_segment(base));
+            outcomes.add(self.open_segment(base), self.source.origin_of(base).map(|origin| (origin, base)));
         }
-        outcomes.finish(|| self.was_compacted().unwrap_or(false));
+        outcomes.finish(|gap| !matches!(self.judge_gap(gap), Ok(GapVerdict::Explained { .. })));
         Ok(outcomes)
     }
 

@@ -24,6 +24,7 @@ use crate::log_files::Suffix;
 use crate::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes};
 use crate::recovery::{GapRules, visit_batches};
 use crate::scan::{ScannedBatch, Scanner};
+use crate::source::PartitionFiles;
 use crate::transaction_index::AbortedTransaction;
 
 /// How far past a fetch to scan for the markers of its transactions. The log's lock is held during the scan.
@@ -331,12 +332,14 @@ impl Log {
         }
         let base_of = |slot: usize| self.segments.get(slot).map_or(Offset(i64::MAX), |segment| segment.base);
         let (start, last) = (base_of(self.segment_slot(from)), self.segment_slot(loss));
-        let (disk, dir) = (&*self.location.disk, &self.location.dir);
         let offsets = start..base_of(last + 2);
-        let read =
-            TransactionOutcomes::of_log(disk, dir, offsets, self.log_end_offset, |gap| self.is_lost(gap));
+        let outcomes = TransactionOutcomes::of_log(
+            &PartitionFiles::at(&self.location),
+            offsets,
+            self.log_end_offset,
+            |gap| self.is_lost(gap),
+        )?;
         let examined = start..base_of(last + 1);
-        let outcomes = read.map_err(StorageError::io("read", dir))?;
         for transaction in outcomes.interrupted().iter().filter(|it| it.offsets.end <= examined.end) {
             if known.transactions.contains(transaction) {
                 continue;

@@ -143,7 +143,6 @@ pub struct TransactionOutcomes {
     restored: Option<BTreeMap<Offset, MarkerBatch>>,
     interrupted: Vec<InterruptedTransaction>,
     epochs: Vec<(LeaderEpoch, Offset)>,
-    shows_compaction: bool,
     /// The offset after the last intact batch.
     end: Option<Offset>,
     /// Every offset below this one is accounted for.
@@ -151,12 +150,11 @@ pub struct TransactionOutcomes {
 }
 
 impl TransactionOutcomes {
-    /// Call after the last segment. `is_compacted` is called only if a transaction is open at a gap between segments.
-    pub fn finish(&mut self, is_compacted: impl FnOnce() -> bool) {
+    /// Call after the last segment. `is_lost` tells a loss from compaction, for each gap between segments at which a
+    /// transaction is open.
+    pub fn finish(&mut self, mut is_lost: impl FnMut(&Range<Offset>) -> bool) {
         let is_gap = |loss: &Loss| matches!(loss.kind, LossKind::BeforeSegment | LossKind::BeforeFirstBatch);
-        if self.losses.iter().any(is_gap) && (self.shows_compaction || is_compacted()) {
-            self.losses.retain(|loss| !is_gap(loss));
-        }
+        self.losses.retain(|loss| !is_gap(loss) || is_lost(&loss.offsets));
         self.decide();
     }
 

@@ -1,20 +1,21 @@
 //! Reads what the outcomes are decided from: batches, damaged bytes, transaction indexes and producer snapshots.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
-use std::path::Path;
 use std::sync::Arc;
 
-use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, NO_SEQUENCE, NO_TIMESTAMP};
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, NO_SEQUENCE};
 use klamm_types::{Offset, ProducerId};
 
 use super::{LossKind, NextKind, OPEN_END, TransactionOutcomes, restore_marker};
-use crate::disk::{Access, Disk, DiskFile, read_small};
+use crate::disk::DiskFile;
+use crate::error::StorageError;
 use crate::fillers::{MARKER_BYTES, MarkerBatch};
-use crate::log_files::{Suffix, file_name, parse_file_name};
+use crate::log_files::{Suffix, file_name};
 use crate::producer_state::Marker;
 use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use crate::source::{SegmentSource, bases_in};
 use crate::{producer_snapshot, transaction_index};
 
 /// A batch in a segment file.
@@ -37,50 +38,43 @@ enum Step<'a> {
 }
 
 impl TransactionOutcomes {
-    /// Scans the log's next segment. `base` is its base offset, if the file has its original name.
-    pub fn add(
-        &mut self,
-        disk: &dyn Disk,
-        path: &Path,
-        base: Option<Offset>,
-        file: io::Result<Arc<dyn DiskFile>>,
-    ) {
-        if let Some(base) = base {
+    /// Scans the log's next segment. If the file has its original name, `origin` is its log and its base offset.
+    pub fn add(&mut self, file: io::Result<Arc<dyn DiskFile>>, origin: Option<(&dyn SegmentSource, Offset)>) {
+        if let Some((log, base)) = origin {
             self.skip_to(base, LossKind::BeforeSegment);
-            self.add_index(disk, &path.with_extension("txnindex"), base);
+            self.add_index(log, base);
         }
         // An unreadable file is reported when its records are read.
-        if file.and_then(|file| self.add_batches(&*file, base)).is_err() {
+        if file.and_then(|file| self.add_batches(&*file, origin.map(|(_, base)| base))).is_err() {
             self.add_loss(self.next.unwrap_or_default()..OPEN_END, LossKind::Unknown);
         }
-        if let Some(dir) = path.parent().filter(|_| base.is_some()) {
-            self.add_evidence(disk, dir);
+        if let Some((log, _)) = origin {
+            self.add_evidence(log);
         }
     }
 
-    /// Decides the transactions of the segments in `dir` that overlap `offsets`, and restores damaged markers. The log
+    /// Decides the transactions of the segments of `log` that overlap `offsets`, and restores damaged markers. The log
     /// is known to have reached `end`. `is_lost` tells whether a gap before a segment is a loss, not compaction.
     pub fn of_log(
-        disk: &dyn Disk,
-        dir: &Path,
+        log: &dyn SegmentSource,
         offsets: Range<Offset>,
         end: Offset,
         is_lost: impl Fn(&Range<Offset>) -> bool,
-    ) -> io::Result<Self> {
-        let bases = Vec::from_iter(bases_of(&list_files(disk, dir)?, Suffix::Log));
+    ) -> Result<Self, StorageError> {
+        let bases = Vec::from_iter(bases_in(&log.file_names()?, Suffix::Log));
         let first = bases.partition_point(|base| *base <= offsets.start).saturating_sub(1);
         let after = bases.partition_point(|base| *base < offsets.end).max(first);
         let mut outcomes = Self { restored: Some(BTreeMap::new()), ..Self::default() };
         for &base in &bases[first..after] {
-            let path = dir.join(file_name(base, Suffix::Log));
-            outcomes.add(disk, &path, Some(base), Ok(disk.open(&path, Access::Read)?));
+            let file = log.open(base, Suffix::Log)?.ok_or_else(|| io::ErrorKind::NotFound.into());
+            outcomes.add(file, Some((log, base)));
         }
         match bases.get(after) {
             Some(base) => outcomes.skip_to(*base, LossKind::BeforeSegment),
             None if outcomes.next.is_some_and(|next| next < end) => outcomes.skip_to(end, LossKind::Unknown),
             None => {}
         }
-        outcomes.add_evidence(disk, dir);
+        outcomes.add_evidence(log);
         outcomes.losses.retain(|loss| match loss.kind {
             LossKind::BeforeSegment => is_lost(&loss.offsets),
             kind => kind != LossKind::BeforeFirstBatch,
@@ -90,29 +84,28 @@ impl TransactionOutcomes {
     }
 
     /// An index that is missing or corrupt is no evidence.
-    fn add_index(&mut self, disk: &dyn Disk, path: &Path, base: Offset) {
-        let bytes = read_small(disk, path).ok().flatten().unwrap_or_default();
+    fn add_index(&mut self, log: &dyn SegmentSource, base: Offset) {
+        let bytes = log.read(&file_name(base, Suffix::TransactionIndex)).ok().flatten().unwrap_or_default();
         for entry in transaction_index::parse(&bytes, base).unwrap_or_default() {
             self.producers.entry(entry.producer_id).or_default().aborted.push(entry);
         }
     }
 
     /// Reads the producer snapshots and the transaction indexes of missing segments, once there is a loss.
-    fn add_evidence(&mut self, disk: &dyn Disk, dir: &Path) {
+    fn add_evidence(&mut self, log: &dyn SegmentSource) {
         let Some(from) = self.losses.first().map(|loss| loss.offsets.start) else { return };
         if self.snapshots.is_some() {
             return;
         }
-        let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        let files = list_files(disk, dir).unwrap_or_default();
-        for base in bases_of(&files, Suffix::TransactionIndex) {
-            if !files.contains(&(base, Suffix::Log)) {
-                self.add_index(disk, &dir.join(file_name(base, Suffix::TransactionIndex)), base);
-            }
+        let names = log.file_names().unwrap_or_default();
+        for base in bases_in(&names, Suffix::TransactionIndex).difference(&bases_in(&names, Suffix::Log)) {
+            self.add_index(log, *base);
         }
-        let snapshots =
-            bases_of(&files, Suffix::Snapshot).filter(|offset| *offset > from).filter_map(|offset| {
-                let bytes = read_small(disk, &dir.join(file_name(offset, Suffix::Snapshot))).ok()??;
+        let snapshots = bases_in(&names, Suffix::Snapshot)
+            .into_iter()
+            .filter(|offset| *offset > from)
+            .filter_map(|offset| {
+                let bytes = log.read(&file_name(offset, Suffix::Snapshot)).ok()??;
                 let entries = producer_snapshot::parse(&bytes).ok()?.into_iter();
                 let open =
                     entries.filter_map(|entry| Some((entry.producer_id, entry.transaction_first_offset?)));
@@ -147,9 +140,6 @@ impl TransactionOutcomes {
     /// Adds an intact batch, in log order. A reader that follows a log may call it after [`Self::finish`], or alone.
     pub fn add_batch(&mut self, batch: &BatchRef<'_>) {
         let header = &batch.header;
-        // The empty batches of a repair have no timestamp.
-        self.shows_compaction |= header.delete_horizon_ms().is_some()
-            || (header.record_count <= header.last_offset_delta && header.max_timestamp_ms != NO_TIMESTAMP);
         if self.epochs.last().is_none_or(|(latest, _)| *latest < header.leader_epoch) {
             self.epochs.push((header.leader_epoch, header.base_offset));
         }
@@ -294,13 +284,4 @@ fn walk(
 fn next_intact(scanner: &mut Scanner<'_>) -> Result<Option<ScannedBatch>, ScanError> {
     let Some(scanned) = scanner.next()? else { return Ok(None) };
     scanner.check_crc(&scanned).map(|()| Some(scanned))
-}
-
-fn list_files(disk: &dyn Disk, dir: &Path) -> io::Result<BTreeSet<(Offset, Suffix)>> {
-    let files = disk.list(dir)?.into_iter().filter(|entry| !entry.is_dir);
-    Ok(files.filter_map(|entry| parse_file_name(&entry.name)).collect())
-}
-
-fn bases_of(files: &BTreeSet<(Offset, Suffix)>, suffix: Suffix) -> impl Iterator<Item = Offset> {
-    files.iter().filter(move |(_, found)| *found == suffix).map(|(base, _)| *base)
 }

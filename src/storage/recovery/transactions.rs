@@ -17,6 +17,7 @@ use crate::leader_epochs::LeaderEpochs;
 use crate::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes};
 use crate::producer_state::{ActiveProducer, Marker, ProducerStateManager};
 use crate::segment::{RecoveryRules, Replay};
+use crate::source::PartitionFiles;
 use crate::transaction_index::AbortedTransaction;
 
 /// Rebuilds the leader epochs and the producer state from a segment's batches.
@@ -63,10 +64,10 @@ fn outcomes<'a>(
     if loader.outcomes.get().is_none() {
         let (location, rules) = (loader.location, GapRules::new(loader.options, loader.hints.cleaner_point));
         let (offsets, end) = (first..Offset(i64::MAX), loader.hints.recovery_point);
-        let read = TransactionOutcomes::of_log(&*location.disk, &location.dir, offsets, end, |gap| {
+        let outcomes = TransactionOutcomes::of_log(&PartitionFiles::at(location), offsets, end, |gap| {
             rules.is_loss(gap)
-        });
-        drop(loader.outcomes.set(read.map_err(StorageError::io("read", &location.dir))?));
+        })?;
+        drop(loader.outcomes.set(outcomes));
     }
     Ok(loader.outcomes.get())
 }

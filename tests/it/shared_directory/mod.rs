@@ -1,14 +1,17 @@
 //! Any number of commands on one log directory, as real processes: takeovers, who may take part, and housekeeping.
 
 mod access;
+mod defaults;
 mod failures;
 mod housekeeping;
 mod links;
 mod renames;
+mod running_writers;
 mod stress;
 mod suspension;
 mod takeover;
 mod teams;
+mod transactions;
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -30,6 +30,7 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::{Disk, read_small, replace_file};
 use klamm_storage::kept::{KEPT_SUFFIX, rename_to_kept, suffixed};
+use klamm_storage::source::PartitionFiles;
 use klamm_storage::{
     DirKind, Log, LogDirContext, LogOptions, METADATA_TOPIC, OpenHints, PartitionDir, StorageError,
 };
@@ -78,7 +79,7 @@ pub fn repair_partition(
     if findings.iter().any(|finding| finding.remedy.blocks_repair()) || log.is_unrepairable() {
         return Ok(PartitionRepair::default());
     }
-    let repaired = repair_files(&**disk, log, findings);
+    let repaired = repair_files(&PartitionFiles::new(Arc::clone(disk), &log.dir), log, findings);
     let PartitionRepair { mut done, undecided } = repaired.map_err(StorageError::io("repair", dir))?;
     let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
         offsets(info?).as_ref()?.get(&partition).copied()
@@ -126,7 +127,8 @@ pub fn repair_partition(
 }
 
 /// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.
-fn repair_files(disk: &dyn Disk, log: &LogOutcome, all: &[&Finding]) -> io::Result<PartitionRepair> {
+fn repair_files(files: &PartitionFiles, log: &LogOutcome, all: &[&Finding]) -> io::Result<PartitionRepair> {
+    let disk = &**files.disk();
     let (mut gaps, mut findings) = (Vec::new(), Vec::new());
     for finding in all {
         match finding.remedy {
@@ -153,7 +155,7 @@ fn repair_files(disk: &dyn Disk, log: &LogOutcome, all: &[&Finding]) -> io::Resu
     // What only has a segment's name cannot be read. The other files may be evidence of outcomes.
     let (of_logs, others): (Vec<&Finding>, Vec<&Finding>) = findings.iter().partition(|it| is_of_log(it));
     repair.done.extend(replace_small_files(disk, &of_logs)?);
-    let replacements = Replacements::plan(disk, log, &mut holes, &gaps, &mut repair)?;
+    let replacements = Replacements::plan(files, log, &mut holes, &gaps, &mut repair)?;
     for (path, holes) in holes {
         repair.done.extend(edits::replace_holes(disk, &path, holes, &replacements)?);
     }

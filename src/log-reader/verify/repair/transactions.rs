@@ -11,6 +11,7 @@ use klamm_storage::disk::{Access, Disk, read_small};
 use klamm_storage::fillers::{MarkerBatch, fill_offsets, new_marker};
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes, batches_of};
+use klamm_storage::source::PartitionFiles;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::edits::Hole;
@@ -33,7 +34,7 @@ impl Replacements {
     /// Reads the log, which must still have its damage and its indexes. `gaps` are the offsets that get segments of
     /// their own. May add holes.
     pub(super) fn plan(
-        disk: &dyn Disk,
+        files: &PartitionFiles,
         log: &LogOutcome,
         holes: &mut Holes,
         gaps: &[Range<Offset>],
@@ -45,8 +46,9 @@ impl Replacements {
         let end = gaps.iter().map(|gap| gap.end).max().unwrap_or_default();
         let is_filled =
             |lost: &Range<Offset>| gaps.iter().any(|gap| gap.start < lost.end && lost.start < gap.end);
-        let outcomes =
-            TransactionOutcomes::of_log(disk, &log.dir, Offset::ZERO..Offset(i64::MAX), end, is_filled)?;
+        let outcomes = TransactionOutcomes::of_log(files, Offset::ZERO..Offset(i64::MAX), end, is_filled)
+            .map_err(io::Error::other)?;
+        let disk = &**files.disk();
         let epochs = leader_epochs(disk, &log.dir, &outcomes)?;
         let mut plan = Self { epochs, markers: outcomes.restored_markers() };
         // A damaged marker at the end of the log is restored in place.

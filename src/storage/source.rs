@@ -1,16 +1,16 @@
-//! Where the segments of a log come from: a partition directory, or files that the user has named.
+//! Where a reader gets the files of a log from. The transaction resolver and everything in `log-reader` go through
+//! [`SegmentSource`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
 
-use klamm_storage::StorageError;
-use klamm_storage::disk::{Access, Disk, DiskFile, read_small};
-use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 use klamm_types::Offset;
 
-use crate::preallocation::is_preallocated;
+use crate::disk::{Access, Disk, DiskFile, read_small};
+use crate::error::StorageError;
+use crate::log_files::{LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentFile {
@@ -34,10 +34,8 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError>;
     /// Reads a small file by its name in a partition directory; `None` if there is none.
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError>;
-    /// Whether a segment has only unused, preallocated space from `position` on. Its batches end before `next`.
-    fn is_preallocated(&self, _base: Offset, _position: u64, _next: Offset) -> bool {
-        false
-    }
+    /// The log whose transaction indexes and producer snapshots describe a segment; `None` if that is unknown.
+    fn origin_of(&self, base: Offset) -> Option<&dyn SegmentSource>;
 }
 
 /// A partition directory, of any name.
@@ -50,6 +48,14 @@ pub struct PartitionFiles {
 impl PartitionFiles {
     pub fn new(disk: Arc<dyn Disk>, dir: &Path) -> Self {
         Self { disk, dir: dir.to_owned() }
+    }
+
+    pub(crate) fn at(location: &LogLocation) -> Self {
+        Self::new(Arc::clone(&location.disk), &location.dir)
+    }
+
+    pub fn disk(&self) -> &Arc<dyn Disk> {
+        &self.disk
     }
 
     /// A file's regular path, and its `.swap` path during compaction.
@@ -108,92 +114,13 @@ impl SegmentSource for PartitionFiles {
         read_small(&*self.disk, &path).map_err(StorageError::io("read", &path))
     }
 
-    fn is_preallocated(&self, base: Offset, position: u64, next: Offset) -> bool {
-        let path = self.path(base, Suffix::Log);
-        let file = self.open(base, Suffix::Log).ok().flatten();
-        file.is_some_and(|file| is_preallocated(&self.disk, &path, &*file, position, next))
-    }
-}
-
-/// A segment file that is read without the other files of its directory.
-#[derive(Debug, Clone)]
-pub struct LoneSegment {
-    pub path: PathBuf,
-    pub bytes: u64,
-    /// For a pipe, a temporary copy of its data.
-    pub copy: Option<Arc<dyn DiskFile>>,
-}
-
-impl LoneSegment {
-    pub fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
-        self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
-    }
-}
-
-/// Segment files of one directory that the user has named. The indexes next to them may be those of another log, so
-/// this log has none.
-#[derive(Debug, Clone)]
-pub struct LoneSegments {
-    directory: PartitionFiles,
-    segments: BTreeMap<Offset, LoneSegment>,
-}
-
-impl LoneSegments {
-    pub fn new(directory: PartitionFiles, segments: BTreeMap<Offset, LoneSegment>) -> Self {
-        Self { directory, segments }
-    }
-}
-
-impl SegmentSource for LoneSegments {
-    fn location(&self) -> &Path {
-        self.directory.location()
-    }
-
-    fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        match self.segments.get(&base).filter(|_| suffix == Suffix::Log) {
-            Some(segment) => segment.path.clone(),
-            None => self.directory.path(base, suffix),
-        }
-    }
-
-    fn file_names(&self) -> Result<Vec<String>, StorageError> {
-        Ok(self.segments.keys().map(|base| file_name(*base, Suffix::Log)).collect())
-    }
-
-    fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
-        Ok(self
-            .segments
-            .iter()
-            .map(|(base, segment)| SegmentFile { base: *base, bytes: segment.bytes })
-            .collect())
-    }
-
-    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
-        let Some(segment) = self.segments.get(&base).filter(|_| suffix == Suffix::Log) else {
-            return Ok(None);
-        };
-        segment.open(&*self.directory.disk).map(Some).map_err(StorageError::io("open", &segment.path))
-    }
-
-    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError> {
-        self.directory.read(name)
-    }
-
-    fn is_preallocated(&self, base: Offset, position: u64, next: Offset) -> bool {
-        let path = self.path(base, Suffix::Log);
-        let file = self.open(base, Suffix::Log).ok().flatten();
-        file.is_some_and(|file| is_preallocated(&self.directory.disk, &path, &*file, position, next))
+    fn origin_of(&self, _: Offset) -> Option<&dyn SegmentSource> {
+        Some(self)
     }
 }
 
 /// The offsets in those of `names` that have this suffix.
-pub(crate) fn bases_in(names: &[String], suffix: Suffix) -> BTreeSet<Offset> {
+pub fn bases_in(names: &[String], suffix: Suffix) -> BTreeSet<Offset> {
     let files = names.iter().filter_map(|name| parse_file_name(name));
     files.filter_map(|(base, found)| (found == suffix).then_some(base)).collect()
-}
-
-/// The files next to a renamed segment may be those of another log.
-pub fn has_original_name(segment: &Path) -> bool {
-    let parsed = segment.file_name().and_then(|name| parse_file_name(name.to_str()?));
-    parsed.is_some_and(|(_, suffix)| suffix == Suffix::Log)
 }

@@ -1,0 +1,194 @@
+//! Feeds the transaction resolver, [`TransactionOutcomes`], from a log that is being read.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use bytes::Bytes;
+use klamm_record::{BatchHeader, BatchRef};
+use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
+use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
+use klamm_storage::{DamageKind, StorageError, producer_snapshot};
+use klamm_types::{Offset, ProducerId};
+
+use super::{LogCursor, LogReader};
+use klamm_storage::source::SegmentFile;
+
+/// Reads ahead of a reader, to the markers of the transactions that it meets. Each batch is read ahead at most once.
+#[derive(Debug, Default)]
+pub struct ReadAhead {
+    outcomes: TransactionOutcomes,
+    /// The offset after the batches that were read ahead.
+    next: Offset,
+}
+
+impl ReadAhead {
+    /// The outcome of the producer's batch at `offset`, which must not decrease from call to call. `read` returns the
+    /// batches from a given offset on, or `None` at the end of the log.
+    pub fn outcome<E>(
+        &mut self,
+        producer: ProducerId,
+        offset: Offset,
+        mut read: impl FnMut(Offset) -> Result<Option<Bytes>, E>,
+    ) -> Result<TransactionOutcome, E> {
+        if self.next <= offset {
+            *self = Self { outcomes: TransactionOutcomes::default(), next: offset };
+        }
+        let mut outcome = self.outcomes.at(producer, offset);
+        if outcome == TransactionOutcome::Open {
+            self.outcomes.forget_before(offset);
+        }
+        while outcome == TransactionOutcome::Open
+            && let Some(bytes) = read(self.next)?
+        {
+            for (batch, bytes) in ScannedBatch::all_in(&bytes) {
+                batch
+                    .header
+                    .into_iter()
+                    .for_each(|header| self.outcomes.add_batch(&BatchRef { header, bytes }));
+                self.next = batch.last_offset.next();
+            }
+            outcome = self.outcomes.at(producer, offset);
+        }
+        Ok(outcome)
+    }
+}
+
+/// Decides the transactions of one log for a reader that goes through it in order.
+#[derive(Debug)]
+pub struct LogTransactions {
+    log: LogReader,
+    cursor: LogCursor,
+    ahead: ReadAhead,
+}
+
+impl LogTransactions {
+    /// The outcome of the producer's batch at `offset`, according to the markers before `end`.
+    pub fn outcome(
+        &mut self,
+        producer: ProducerId,
+        offset: Offset,
+        end: Offset,
+    ) -> Result<TransactionOutcome, StorageError> {
+        let Self { log, cursor, ahead } = self;
+        loop {
+            match ahead.outcome(producer, offset, |from| read_from(cursor, from, end)) {
+                // A marker may be among the damaged offsets. What else tells its outcome takes a scan of all files.
+                Err(StorageError::Damaged(damage)) => {
+                    let outcomes = log.transaction_outcomes()?;
+                    let next = outcomes.end().unwrap_or_default().max(damage.offsets.end).max(offset.next());
+                    *ahead = ReadAhead { outcomes, next };
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+}
+
+fn read_from(cursor: &mut LogCursor, from: Offset, end: Offset) -> Result<Option<Bytes>, StorageError> {
+    if cursor.next_offset() != from {
+        cursor.seek(from);
+    }
+    loop {
+        match cursor.read(SCAN_WINDOW, end) {
+            Err(StorageError::Damaged(damage)) if damage.kind == DamageKind::Possible => {}
+            Ok(None) => {
+                // A repair may replace the open file before the next call.
+                cursor.seek(from);
+                return Ok(None);
+            }
+            read => return read,
+        }
+    }
+}
+
+impl LogReader {
+    pub fn transactions(&self) -> LogTransactions {
+        LogTransactions { log: self.clone(), cursor: self.cursor(Offset::ZERO), ahead: ReadAhead::default() }
+    }
+
+    /// The first offset of the oldest transaction that is open at `end`, or else `end`. As in a broker's startup, it
+    /// comes from the newest producer snapshot and the batch headers after it.
+    pub fn last_stable_offset(&self, end: Offset) -> Result<Offset, StorageError> {
+        let start = self.log_start_offset()?;
+        let mut open = self.open_in_snapshot(start..end)?;
+        let segments = self.segments()?;
+        let first = segments.partition_point(|segment| segment.base <= open.next).saturating_sub(1);
+        for segment in &segments[first..] {
+            if self.add_headers(segment, end, &mut open).is_none() {
+                break;
+            }
+        }
+        // A cursor reads whole batches, but copes with damage, gaps and replaced files.
+        let mut cursor = self.cursor(open.next);
+        while let Some(bytes) = cursor.read_intact(SCAN_WINDOW, end, drop)? {
+            ScannedBatch::all_in(&bytes)
+                .filter_map(|(batch, _)| batch.header)
+                .for_each(|header| open.add(&header));
+        }
+        // The headers were read without their checksums, and a marker may be among damaged batches.
+        let mut transactions = self.transactions();
+        for (producer, first) in open.into_sorted() {
+            let first = first.clamp(start.min(end), end);
+            if transactions.outcome(producer, first, end)? == TransactionOutcome::Open {
+                return Ok(first);
+            }
+        }
+        Ok(end)
+    }
+
+    /// The state in the newest readable snapshot within `offsets`, or else the state at their start.
+    fn open_in_snapshot(&self, offsets: Range<Offset>) -> Result<OpenTransactions, StorageError> {
+        let snapshots = self.files(Suffix::Snapshot)?.into_iter().rev();
+        let newest =
+            snapshots.filter(|offset| (offsets.start..=offsets.end).contains(offset)).find_map(|next| {
+                let bytes = self.source.read(&file_name(next, Suffix::Snapshot)).ok()??;
+                let entries = producer_snapshot::parse(&bytes).ok()?;
+                let open =
+                    entries.iter().filter_map(|it| Some((it.producer_id, it.transaction_first_offset?)));
+                Some(OpenTransactions { first_offsets: open.collect(), next })
+            });
+        Ok(newest.unwrap_or_else(|| OpenTransactions { first_offsets: HashMap::new(), next: offsets.start }))
+    }
+
+    /// Adds a segment's batches up to `end` without reading their records. `None` at damage or a gap.
+    fn add_headers(&self, segment: &SegmentFile, end: Offset, open: &mut OpenTransactions) -> Option<()> {
+        let file = self.source.open(segment.base, Suffix::Log).ok()??;
+        let position = self.position_at_or_before(segment, &*file, open.next).ok()?;
+        let mut scanner = Scanner::reading(&*file, position, segment.bytes, LOOKUP_WINDOW);
+        while open.next < end
+            && let Some(batch) = scanner.next().ok()?
+        {
+            open.add(&batch.header.filter(|header| header.base_offset <= open.next)?);
+        }
+        Some(())
+    }
+}
+
+/// The transactions that have no marker among the batches added so far.
+#[derive(Debug, Default)]
+pub struct OpenTransactions {
+    first_offsets: HashMap<ProducerId, Offset>,
+    next: Offset,
+}
+
+impl OpenTransactions {
+    pub fn add(&mut self, header: &BatchHeader) {
+        if header.next_offset() <= self.next {
+            return;
+        }
+        self.next = header.next_offset();
+        if header.is_control() {
+            self.first_offsets.remove(&header.producer_id);
+        } else if header.is_transactional() {
+            self.first_offsets.entry(header.producer_id).or_insert(header.base_offset);
+        }
+    }
+
+    /// Their producers and first offsets, oldest first.
+    pub fn into_sorted(self) -> Vec<(ProducerId, Offset)> {
+        let mut open = Vec::from_iter(self.first_offsets);
+        open.sort_unstable_by_key(|(_, first)| *first);
+        open
+    }
+}
