@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use klamm_types::Offset;
 
 use super::disk::{Access, Disk};
-use super::error::StorageError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageKind {
@@ -86,14 +85,8 @@ impl fmt::Display for Damage {
     }
 }
 
-impl From<Damage> for StorageError {
-    fn from(damage: Damage) -> Self {
-        Self::Damaged(Box::new(damage))
-    }
-}
-
 /// Whether the time index at `path` shows that its segment had records. Preallocated space is zeros.
-pub fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
+pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
     let mut timestamp = [0; 8];
     let read = disk.open(path, Access::Read).and_then(|file| file.read_at(&mut timestamp, 0));
     read.is_ok() && i64::from_be_bytes(timestamp) > 0

@@ -165,3 +165,9 @@ pub enum AppendError {
     #[error(transparent)]
     Storage(#[from] StorageError),
 }
+
+impl From<Damage> for StorageError {
+    fn from(damage: Damage) -> Self {
+        Self::Damaged(Box::new(damage))
+    }
+}

@@ -18,7 +18,6 @@ use super::checkpoint::{
 };
 use super::disk::{Disk, read_small, replace_file};
 use super::error::StorageError;
-use super::log::Log;
 
 /// The period between two truncations of a log. Offsets observed in one generation are invalid in the next.
 #[derive(Debug, Clone, Default)]
@@ -65,22 +64,7 @@ pub struct LogCheckpoint {
     pub log_start_offset: Option<Offset>,
     /// Set if the log was ever cleaned.
     pub cleaner_point: Option<Offset>,
-    generation: Generation,
-}
-
-impl Log {
-    #[must_use]
-    pub fn checkpoint(&self) -> LogCheckpoint {
-        LogCheckpoint {
-            partition: self.partition().clone(),
-            directory: self.directory(),
-            recovery_point: self.recovery_point(),
-            high_watermark: self.high_watermark(),
-            log_start_offset: self.start_to_checkpoint(),
-            cleaner_point: self.cleaner_point(),
-            generation: self.generation().clone(),
-        }
-    }
+    pub(crate) generation: Generation,
 }
 
 /// The kinds of offset checkpoint.

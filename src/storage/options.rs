@@ -107,3 +107,23 @@ impl Default for LogOptions {
         }
     }
 }
+
+/// A topic's compaction settings.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct CompactionRules {
+    pub min_cleanable_dirty_ratio: f64,
+    pub min_compaction_lag_ms: i64,
+    pub max_compaction_lag_ms: i64,
+    pub delete_retention_ms: i64,
+}
+
+impl From<&TopicConfig> for CompactionRules {
+    fn from(topic: &TopicConfig) -> Self {
+        Self {
+            min_cleanable_dirty_ratio: topic.min_cleanable_dirty_ratio,
+            min_compaction_lag_ms: topic.min_compaction_lag_ms,
+            max_compaction_lag_ms: topic.max_compaction_lag_ms,
+            delete_retention_ms: topic.delete_retention_ms,
+        }
+    }
+}

@@ -4,6 +4,9 @@ use std::path::{Path, PathBuf};
 
 use klamm_types::TopicPartition;
 
+/// The KRaft metadata log. The controller opens it; it is not listed among the partitions.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
 /// The role of a partition directory, from its suffix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DirKind {

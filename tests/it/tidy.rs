@@ -207,14 +207,16 @@ fn imports(name: &str) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn the_modules_of_the_server_have_no_import_cycle() {
-    let mut left = imports("server");
-    while let Some(leaf) =
-        left.keys().find(|name| left[*name].iter().all(|other| !left.contains_key(other))).cloned()
-    {
-        left.remove(&leaf);
+fn the_modules_of_the_server_the_storage_and_the_log_reader_have_no_import_cycle() {
+    for name in ["server", "storage", "log-reader"] {
+        let mut left = imports(name);
+        while let Some(leaf) =
+            left.keys().find(|name| left[*name].iter().all(|other| !left.contains_key(other))).cloned()
+        {
+            left.remove(&leaf);
+        }
+        assert!(left.is_empty(), "these modules of {name} are in a cycle, or import one: {:?}", left.keys());
     }
-    assert!(left.is_empty(), "these modules are in a cycle, or import one: {:?}", left.keys());
 }
 
 #[test]

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
-use klamm_storage::backup::holds_records;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
 use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
 use klamm_types::{Throttle, Uuid, duration_of_ms, random};
@@ -159,7 +158,7 @@ impl Cleaner {
     /// The logs that are dirty enough to be cleaned.
     fn due(&self) -> Vec<(Arc<Partition>, Dirtiness)> {
         let mut due: Vec<(Arc<Partition>, Dirtiness)> = Vec::new();
-        if holds_records(&self.core.directories) {
+        if self.core.directories.holds_records() {
             return due;
         }
         for partition in self.core.partitions.all() {

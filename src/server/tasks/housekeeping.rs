@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_replication::Partition;
-use klamm_storage::backup::holds_records;
 use klamm_storage::{Checkpoint, Log};
 use klamm_types::{Offset, duration_of_ms};
 use tokio::task::spawn_blocking;
@@ -184,7 +183,7 @@ fn work(core: &Core, job: Job) {
 /// applies retention. Blocks.
 pub fn free_space(core: &Core, retention: Option<Expiry>) {
     let now_ms = core.clock.now_ms();
-    let retention = retention.filter(|_| !holds_records(&core.directories));
+    let retention = retention.filter(|_| !core.directories.holds_records());
     let mut trimmed = Vec::new();
     for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
@@ -218,7 +217,7 @@ fn has_segment_below_start(log: &Log) -> bool {
 ///
 /// [`Log::retire`]: klamm_storage::Log::retire
 fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
-    let (mut due, is_held) = (Vec::new(), holds_records(&core.directories));
+    let (mut due, is_held) = (Vec::new(), core.directories.holds_records());
     // A backup loses only what DeleteRecords has asked for.
     let expire = |log: &mut Log, kept_from| {
         if is_held {

@@ -13,7 +13,6 @@ use std::path::{Path, PathBuf};
 use klamm_types::{LeaderEpoch, Offset};
 use serde_json::{Value, json};
 
-use crate::directories::LogDirectories;
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
 use crate::fillers::fillers;
@@ -163,16 +162,6 @@ impl Marker {
         }
         self.write(disk, dir)
     }
-}
-
-/// Whether a directory is a backup that the operator has not released. A broker then expires and compacts nothing. The
-/// marker is read each time, so that a release needs no restart.
-#[must_use]
-pub fn holds_records(directories: &LogDirectories) -> bool {
-    directories.all().iter().filter(|directory| directory.is_backup()).any(|directory| {
-        let marker = Marker::read(&*directory.context().disk, directory.path());
-        !marker.is_ok_and(|marker| marker.is_none_or(|marker| marker.is_released))
-    })
 }
 
 /// Whether the last run that wrote to a backup is known to have ended with all records of its topics.

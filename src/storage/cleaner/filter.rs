@@ -11,19 +11,12 @@ use klamm_record::{
     BatchBuilder, BatchError, BatchHeader, BatchRef, Codec, Compression, ControlKey, ControlType,
     DecompressionLimits, RecordRef, Scratch, empty_batch,
 };
-use klamm_types::{Offset, ProducerEpoch, ProducerId};
+use klamm_types::{Offset, ProducerId};
 
 use super::offset_map::OffsetMap;
 use super::transactions::{CleanedTransactionMetadata, MarkerKind};
+use crate::log::LastRecord;
 use crate::transaction_index::AbortedTransaction;
-
-/// The last record of an active producer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LastRecord {
-    /// `None` if only a marker is known.
-    pub(crate) data_offset: Option<Offset>,
-    pub(crate) epoch: ProducerEpoch,
-}
 
 #[derive(Debug)]
 pub(super) struct Filter {

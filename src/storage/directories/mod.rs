@@ -14,6 +14,7 @@ use std::sync::Arc;
 use klamm_types::{TopicPartition, Uuid};
 use parking_lot::Mutex;
 
+use super::backup::Marker;
 use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, raise_open_files_limit};
@@ -119,6 +120,16 @@ impl LogDirectories {
     #[must_use]
     pub fn all(&self) -> &[Arc<LogDirectory>] {
         &self.directories
+    }
+
+    /// Whether a directory is a backup that the operator has not released. A broker then expires and compacts nothing. The
+    /// marker is read each time, so that a release needs no restart.
+    #[must_use]
+    pub fn holds_records(&self) -> bool {
+        self.all().iter().filter(|directory| directory.is_backup()).any(|directory| {
+            let marker = Marker::read(&*directory.context().disk, directory.path());
+            !marker.is_ok_and(|marker| marker.is_none_or(|marker| marker.is_released))
+        })
     }
 
     /// The directories that could not be opened.

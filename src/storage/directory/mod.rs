@@ -25,12 +25,9 @@ use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, d
 use super::log_files::{Suffix, parse_file_name};
 use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::partition_dir::{DirKind, PartitionDir};
+use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
 use super::reserved_space;
-
-/// The KRaft metadata log. The controller opens it; it is not listed among the partitions.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Why a log directory cannot be used.
 #[derive(Debug, Error)]

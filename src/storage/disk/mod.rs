@@ -19,6 +19,8 @@ mod links;
 mod location;
 mod lock;
 mod owner;
+mod region;
+mod stats;
 mod whole_file;
 
 use std::fmt;
@@ -32,7 +34,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
-use bytes::Bytes;
 pub use failures::{FailureWatch, is_failure_list};
 pub use job_control::StopRequests;
 use klamm_types::duration_of_ms;
@@ -46,12 +47,11 @@ use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction
 use nix::unistd::Gid;
 use owner::NewEntry;
 pub use owner::is_shared_mode;
+pub use region::Region;
 use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
+pub use stats::{DiskStats, FileKind, KindStats};
 pub use whole_file::{create_dir_with_mode, create_secret_file, open_private_log, replace_with_mode};
-
-pub use super::disk_stats::{DiskStats, FileKind, KindStats};
-pub use super::region::Region;
 
 /// How a file is opened. Every mode allows reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,29 +215,6 @@ impl fmt::Debug for Mapped {
 
 /// An open file that stays open while responses are sent from it.
 pub type SharedFile = Arc<fs::File>;
-
-impl Region {
-    /// Copies the bytes into memory. Fails with `UnexpectedEof` if the file was truncated in the meantime.
-    pub fn read(&self) -> io::Result<Bytes> {
-        match self {
-            Self::File { file, position, len } => {
-                let mut bytes = vec![0; *len];
-                file.read_exact_at(&mut bytes, *position)?;
-                Ok(bytes.into())
-            }
-            Self::Bytes(bytes) => Ok(bytes.clone()),
-        }
-    }
-
-    /// Like [`Region::read`], but returns `None` if the read would block on the disk.
-    #[must_use]
-    pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
-        let Self::File { file, position, len } = self else { return Some(self.read()) };
-        let mut bytes = vec![0; *len];
-        let Some(count) = read_page_cache(file, &mut bytes, *position) else { return Some(self.read()) };
-        (count == *len).then(|| Ok(bytes.into()))
-    }
-}
 
 /// Reads as far as the bytes are in the page cache. Returns `None` if the kernel or file system cannot tell; a plain
 /// read then reports any real error.

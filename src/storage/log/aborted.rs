@@ -346,7 +346,7 @@ impl Log {
             }
             if transaction.outcome == TransactionOutcome::Unknown {
                 let why = format!("{}, so its records are withheld", transaction.describe_unknown());
-                tracing::error!("{}", Damage::new(DamageKind::Corrupt, dir, loss..loss, why));
+                tracing::error!("{}", Damage::new(DamageKind::Corrupt, &self.location.dir, loss..loss, why));
             }
             known.transactions.push(transaction.clone());
         }

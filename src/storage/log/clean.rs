@@ -4,15 +4,23 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_types::{Offset, ProducerId};
+use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::{CopyMode, Log};
-use crate::cleaner::{CompactionRules, LastRecord};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
+use crate::options::CompactionRules;
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
+
+/// The last record of an active producer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LastRecord {
+    /// `None` if only a marker is known.
+    pub(crate) data_offset: Option<Offset>,
+    pub(crate) epoch: ProducerEpoch,
+}
 
 /// The cleanable part of a log, in whole segments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

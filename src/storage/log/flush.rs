@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use klamm_types::Offset;
 
-use super::{Log, MIRROR_FILE};
+use super::Log;
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_files::{LogLocation, Suffix};
-use crate::offset_checkpoints::Generation;
+use crate::mirror_checkpoint::MIRROR_FILE;
+use crate::offset_checkpoints::{Generation, LogCheckpoint};
 
 /// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
 /// directory is renamed, because the ticket writes the leader epoch checkpoint by path.
@@ -175,5 +176,18 @@ impl Log {
             self.mark_flushed(&ticket);
         }
         Ok(())
+    }
+
+    #[must_use]
+    pub fn checkpoint(&self) -> LogCheckpoint {
+        LogCheckpoint {
+            partition: self.partition().clone(),
+            directory: self.directory(),
+            recovery_point: self.recovery_point(),
+            high_watermark: self.high_watermark(),
+            log_start_offset: self.start_to_checkpoint(),
+            cleaner_point: self.cleaner_point(),
+            generation: self.generation().clone(),
+        }
     }
 }

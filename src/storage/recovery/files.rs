@@ -12,8 +12,8 @@ use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::rename_to_kept;
-use crate::log::MIRROR_FILE;
 use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, parse_file_name};
+use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
 

@@ -39,16 +39,15 @@ use super::disk::read_small;
 use super::error::StorageError;
 use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
-use super::log::MirrorCheckpoint;
 use super::log_files::{LogLocation, Suffix};
+use super::mirror_checkpoint::MirrorCheckpoint;
 use super::options::LogOptions;
 use super::outcomes::TransactionOutcomes;
-use super::partition_dir::{DirKind, PartitionDir};
+use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
 use super::producer_state::{Marker, ProducerStateManager};
 use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};
 use super::transaction_index::AbortedTransaction;
-use crate::METADATA_TOPIC;
 
 /// The checkpointed state of a log that is being opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

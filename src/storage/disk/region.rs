@@ -1,10 +1,12 @@
-//! A byte range of a log, for a fetch response. [`Region::read`] makes a system call and is therefore in `disk`.
+//! A byte range of a log, for a fetch response.
 
+use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::disk::SharedFile;
+use super::{SharedFile, read_page_cache};
 
 /// Stays readable without any lock until it is dropped.
 #[derive(Debug, Clone)]
@@ -61,5 +63,26 @@ impl Region {
             return true;
         }
         false
+    }
+
+    /// Copies the bytes into memory. Fails with `UnexpectedEof` if the file was truncated in the meantime.
+    pub fn read(&self) -> io::Result<Bytes> {
+        match self {
+            Self::File { file, position, len } => {
+                let mut bytes = vec![0; *len];
+                file.read_exact_at(&mut bytes, *position)?;
+                Ok(bytes.into())
+            }
+            Self::Bytes(bytes) => Ok(bytes.clone()),
+        }
+    }
+
+    /// Like [`Region::read`], but returns `None` if the read would block on the disk.
+    #[must_use]
+    pub fn read_cached(&self) -> Option<io::Result<Bytes>> {
+        let Self::File { file, position, len } = self else { return Some(self.read()) };
+        let mut bytes = vec![0; *len];
+        let Some(count) = read_page_cache(file, &mut bytes, *position) else { return Some(self.read()) };
+        (count == *len).then(|| Ok(bytes.into()))
     }
 }

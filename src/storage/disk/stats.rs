@@ -49,13 +49,13 @@ impl FileKind {
     }
 }
 
-/// Counters of one [`FileKind`]. Ranges handed out as [`super::disk::Region::File`] are not counted as reads.
+/// Counters of one [`FileKind`]. Ranges handed out as [`super::Region::File`] are not counted as reads.
 #[derive(Debug, Default)]
 pub struct KindStats {
     /// Bytes read, mapped files not included.
     pub bytes_read: AtomicU64,
     pub bytes_written: AtomicU64,
-    /// Calls of [`super::disk::DiskFile::sync`].
+    /// Calls of [`super::DiskFile::sync`].
     pub syncs: AtomicU64,
     pub opens: AtomicU64,
 }
