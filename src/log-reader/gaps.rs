@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use klamm_record::{BatchHeader, BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
-use klamm_storage::disk::DiskFile;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix};
 use klamm_storage::scan::{LOOKUP_WINDOW, ScanError, Scanner};
 use klamm_storage::source::{SegmentFile, SegmentSource, bases_in};
@@ -206,7 +206,7 @@ impl<'a> GapDetector<'a> {
 }
 
 /// Counts the signs of compaction in the intact start of a segment, up to `enough`.
-fn signs_in(file: &dyn DiskFile, segment: &SegmentFile, enough: usize) -> usize {
+fn signs_in(file: &dyn ReadFile, segment: &SegmentFile, enough: usize) -> usize {
     let mut scanner = Scanner::reading(file, 0, segment.bytes, LOOKUP_WINDOW);
     let (mut signs, mut next, mut is_first) = (0, segment.base, true);
     while signs < enough {

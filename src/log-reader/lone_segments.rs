@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_storage::StorageError;
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
 use klamm_types::Offset;
@@ -17,12 +17,15 @@ pub struct LoneSegment {
     pub path: PathBuf,
     pub bytes: u64,
     /// For a pipe, a temporary copy of its data.
-    pub copy: Option<Arc<dyn DiskFile>>,
+    pub copy: Option<Arc<dyn ReadFile>>,
 }
 
 impl LoneSegment {
-    pub fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
-        self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
+    pub fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn ReadFile>> {
+        match &self.copy {
+            Some(copy) => Ok(Arc::clone(copy)),
+            None => Ok(disk.open(&self.path, Access::Read)?),
+        }
     }
 }
 
@@ -64,7 +67,7 @@ impl SegmentSource for LoneSegments {
             .collect())
     }
 
-    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
+    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn ReadFile>>, StorageError> {
         let Some(segment) = self.segments.get(&base).filter(|_| suffix == Suffix::Log) else {
             return Ok(None);
         };

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_storage::PartitionDir;
-use klamm_storage::disk::{Disk, DiskFile};
+use klamm_storage::disk::{Disk, ReadFile};
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::scan::{SCAN_WINDOW, Scanner};
 use klamm_types::Offset;
@@ -26,7 +26,7 @@ const SEGMENT_BYTES_MIN: u64 = 1 << 20;
 pub fn is_preallocated(
     disk: &Arc<dyn Disk>,
     path: &Path,
-    file: &dyn DiskFile,
+    file: &dyn ReadFile,
     position: u64,
     next: Offset,
 ) -> bool {

@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use klamm_types::Offset;
 
-use crate::disk::{Access, Disk, DiskFile, read_small};
+use crate::disk::{Access, Disk, ReadFile, read_small};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
 
@@ -31,7 +31,7 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     /// The segments, oldest first.
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError>;
     /// `None` if the log has no such file.
-    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError>;
+    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn ReadFile>>, StorageError>;
     /// Reads a small file by its name in a partition directory; `None` if there is none.
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError>;
     /// The log whose transaction indexes and producer snapshots describe a segment; `None` if that is unknown.
@@ -98,7 +98,7 @@ impl SegmentSource for PartitionFiles {
         Ok(segments)
     }
 
-    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
+    fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn ReadFile>>, StorageError> {
         for path in self.paths(base, suffix) {
             match self.disk.open(&path, Access::Read) {
                 Ok(file) => return Ok(Some(file)),

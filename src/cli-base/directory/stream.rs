@@ -7,14 +7,14 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_log_reader::inspect::first_intact;
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_types::random;
 
 /// A pipe without a batch in this many bytes is rejected, since it may never end.
 const PIPE_PROBE_BYTES: u64 = 128 << 20;
 
 /// Reads the pipe at `path`, or standard input for `-`, to its end.
-pub fn copy_of_stream(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+pub fn copy_of_stream(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn ReadFile>> {
     match path.as_os_str() == "-" {
         true if io::stdin().is_terminal() => {
             Err(io::Error::other("it is a terminal: pipe a segment into it, or name a file"))
@@ -25,7 +25,7 @@ pub fn copy_of_stream(disk: &dyn Disk, path: &Path) -> io::Result<Arc<dyn DiskFi
 }
 
 /// Copies a pipe to an unlinked temporary file, because handling damage and transactions reads a log more than once.
-fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn DiskFile>> {
+fn spool(disk: &dyn Disk, stream: &mut dyn Read) -> io::Result<Arc<dyn ReadFile>> {
     let folder = std::env::temp_dir();
     let in_dir = |error: io::Error| {
         io::Error::other(format!("cannot copy the input to {} (TMPDIR): {error}", folder.display()))

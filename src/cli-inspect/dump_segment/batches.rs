@@ -7,7 +7,7 @@ use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::DamageKind;
-use klamm_storage::disk::DiskFile;
+use klamm_storage::disk::ReadFile;
 use klamm_types::Offset;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};
@@ -75,7 +75,7 @@ pub(super) fn log(
 }
 
 /// The file position to start from for `--from`, taken from the offset index if the log confirms the entry.
-fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn DiskFile) -> u64 {
+fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn ReadFile) -> u64 {
     let find = || {
         let (base, first) = (target.segment()?, dump.range.first_offset()?);
         let index = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok()?;
@@ -110,7 +110,7 @@ impl Log<'_, '_> {
         self.dump.restore.as_mut().map(|restore| restore.count(why, count)).is_some()
     }
 
-    fn unreadable(&mut self, bytes: &Unreadable, file: &dyn DiskFile) -> Result<(), DumpError> {
+    fn unreadable(&mut self, bytes: &Unreadable, file: &dyn ReadFile) -> Result<(), DumpError> {
         let (target, end) = (self.target, bytes.position + bytes.count);
         if target.is_preallocated(&self.dump.disk, file, bytes) {
             return Ok(());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_log_reader::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
-use klamm_storage::disk::{Access, DiskFile};
+use klamm_storage::disk::{Access, ReadFile};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_types::Offset;
@@ -104,7 +104,7 @@ fn sanity(dump: &mut Dump<'_>, target: &Target, fault: Option<String>) -> Result
 }
 
 /// Opens the log of an index. Without it, the index is printed but not checked.
-fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dyn DiskFile>> {
+fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dyn ReadFile>> {
     let path = target.path.with_file_name(file_name(base, Suffix::Log));
     match dump.disk.open(&path, Access::Read) {
         Ok(file) => Some(file),
@@ -118,7 +118,7 @@ fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dy
     }
 }
 
-fn scanner_of(file: &dyn DiskFile) -> std::io::Result<Scanner<'_>> {
+fn scanner_of(file: &dyn ReadFile) -> std::io::Result<Scanner<'_>> {
     Ok(Scanner::reading(file, 0, file.len()?, LOOKUP_WINDOW))
 }
 

@@ -11,7 +11,7 @@ use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::{Content, Unreadable};
 use klamm_log_reader::is_preallocated;
 use klamm_record::{BatchRef, LegacyMessage, RecordRef};
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::decode::RecordDecoder;
@@ -27,7 +27,7 @@ pub(super) struct Target {
     /// The file does not have Kafka's name for its content, so neighboring files may be unrelated.
     pub(super) is_renamed: bool,
     /// For a pipe, a temporary copy of its data.
-    pub(super) copy: Option<Arc<dyn DiskFile>>,
+    pub(super) copy: Option<Arc<dyn ReadFile>>,
 }
 
 impl Target {
@@ -36,15 +36,18 @@ impl Target {
         Self { path, content, partition, is_renamed: false, copy: None }
     }
 
-    pub(super) fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn DiskFile>> {
-        self.copy.clone().map_or_else(|| disk.open(&self.path, Access::Read), Ok)
+    pub(super) fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn ReadFile>> {
+        match &self.copy {
+            Some(copy) => Ok(Arc::clone(copy)),
+            None => Ok(disk.open(&self.path, Access::Read)?),
+        }
     }
 
     /// Whether `bytes` of its open `file` are the unused space at the end of a preallocated segment.
     pub(super) fn is_preallocated(
         &self,
         disk: &Arc<dyn Disk>,
-        file: &dyn DiskFile,
+        file: &dyn ReadFile,
         bytes: &Unreadable,
     ) -> bool {
         let is_unused = |next| is_preallocated(disk, &self.path, file, bytes.position, next);

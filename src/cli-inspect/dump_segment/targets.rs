@@ -9,7 +9,7 @@ use klamm_cli_base::directory::copy_of_stream;
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::{checkpoint, producer_snapshot};
 use klamm_types::{Offset, TopicPartition};
 
@@ -127,8 +127,11 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
     if !is_stream && let Some(content) = by_name.filter(|content| content.holds_batches()) {
         return Ok(Target::new(path.to_owned(), content, partition));
     }
-    let file = if is_stream { copy_of_stream(disk, path) } else { disk.open(path, Access::Read) };
-    let file = file.map_err(failed)?;
+    let file: Arc<dyn ReadFile> = if is_stream {
+        copy_of_stream(disk, path).map_err(failed)?
+    } else {
+        disk.open(path, Access::Read).map_err(failed)?
+    };
     // Indexes are opened by path, and a pipe can be read only once.
     let hint = Content::of_renamed(&name).filter(|content| !is_stream || content.holds_batches());
     match identify(&file, hint).map_err(failed)? {
@@ -143,7 +146,7 @@ fn named(disk: &dyn Disk, path: &Path) -> Result<Target, String> {
 }
 
 /// Identifies a file by its content, or explains why it is not a Kafka file. `hint` comes from its name.
-fn identify(file: &Arc<dyn DiskFile>, hint: Option<Content>) -> io::Result<Result<Content, String>> {
+fn identify(file: &Arc<dyn ReadFile>, hint: Option<Content>) -> io::Result<Result<Content, String>> {
     let len = file.len()?;
     let mut head = vec![0; if len <= SMALL_PROBE_BYTES { len as usize } else { FRAME_SIZE }];
     let filled = file.read_at(&mut head, 0)?;

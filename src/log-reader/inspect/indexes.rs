@@ -5,7 +5,7 @@
 use std::io;
 use std::path::Path;
 
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::transaction_index::{self, AbortedTransaction};
 use klamm_types::Offset;
 
@@ -187,7 +187,7 @@ fn read_entries<T: Copy, const N: usize>(
     Ok(Entries { size_bytes, entries, last })
 }
 
-fn last_entry<const N: usize>(file: &dyn DiskFile, size_bytes: u64) -> io::Result<Option<[u8; N]>> {
+fn last_entry<const N: usize>(file: &dyn ReadFile, size_bytes: u64) -> io::Result<Option<[u8; N]>> {
     let count = size_bytes / N as u64;
     let Some(last) = count.checked_sub(1) else { return Ok(None) };
     let mut bytes = [0; N];

@@ -5,7 +5,7 @@ use std::fmt;
 use std::io;
 
 use klamm_record::{BatchError, BatchFrame, BatchRef, FRAME_SIZE, LOG_OVERHEAD, MAGIC};
-use klamm_storage::disk::DiskFile;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, Scanner};
 use klamm_types::Offset;
 
@@ -116,7 +116,7 @@ pub struct LogWalk<'a> {
 impl<'a> LogWalk<'a> {
     /// Iterates over the first `bytes_max` bytes of `file`, starting at the batch boundary `from`. Bytes appended after
     /// this call are not seen.
-    pub fn new(file: &'a dyn DiskFile, from: u64, bytes_max: u64) -> io::Result<Self> {
+    pub fn new(file: &'a dyn ReadFile, from: u64, bytes_max: u64) -> io::Result<Self> {
         let length = file.len()?;
         let end = length.min(bytes_max);
         let scanner = Scanner::reading(file, from, end, SCAN_WINDOW);
@@ -199,7 +199,7 @@ impl<'a> LogWalk<'a> {
 }
 
 /// The base offset of the first intact batch within `steps_max` entries.
-pub fn first_intact(file: &dyn DiskFile, steps_max: u64) -> io::Result<Option<Offset>> {
+pub fn first_intact(file: &dyn ReadFile, steps_max: u64) -> io::Result<Option<Offset>> {
     let mut walk = LogWalk::new(file, 0, u64::MAX)?;
     for _ in 0..steps_max {
         match walk.next()? {

@@ -2,7 +2,7 @@
 //! index causes a longer scan, but never hides a record.
 
 use klamm_record::BATCH_HEADER_SIZE;
-use klamm_storage::disk::DiskFile;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
@@ -108,7 +108,7 @@ impl LogReader {
     pub(super) fn position_at_or_before(
         &self,
         segment: &SegmentFile,
-        file: &dyn DiskFile,
+        file: &dyn ReadFile,
         offset: Offset,
     ) -> Result<u64, StorageError> {
         let entry = |bytes: &[u8]| (segment.base + i64::from(u32_at(bytes, 0)), u64::from(u32_at(bytes, 4)));

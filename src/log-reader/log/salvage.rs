@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader};
 use klamm_storage::StorageError;
-use klamm_storage::disk::{Disk, DiskFile};
+use klamm_storage::disk::{Disk, ReadFile};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::outcomes::TransactionOutcomes;
 use klamm_storage::source::{SegmentFile, SegmentSource};
@@ -46,7 +46,7 @@ impl LogReader {
         Ok(outcomes)
     }
 
-    fn open_segment(&self, base: Offset) -> io::Result<Arc<dyn DiskFile>> {
+    fn open_segment(&self, base: Offset) -> io::Result<Arc<dyn ReadFile>> {
         self.source
             .open(base, Suffix::Log)
             .map_err(io::Error::other)?
@@ -64,7 +64,7 @@ impl LogReader {
 
 /// Advances `end` over the batches of `file`. A damaged batch counts if its header fits the log, so that a cursor
 /// reports its offsets.
-fn check_to_end(file: &Arc<dyn DiskFile>, end: &mut SegmentEnd) -> io::Result<()> {
+fn check_to_end(file: &Arc<dyn ReadFile>, end: &mut SegmentEnd) -> io::Result<()> {
     let mut walk = LogWalk::new(&**file, 0, end.segment.bytes)?.within(end.segment.base, None);
     // The end before the latest gap, in case that gap is a corrupt base offset.
     let mut floor = end.segment.base;

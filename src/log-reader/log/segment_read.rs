@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_record::{BATCH_HEADER_SIZE, BatchFrame};
 use klamm_storage::DamageKind;
-use klamm_storage::disk::DiskFile;
+use klamm_storage::disk::ReadFile;
 use klamm_storage::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_types::Offset;
 
 #[derive(Debug)]
 pub(super) struct SegmentPosition {
     pub(super) base: Offset,
-    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) file: Arc<dyn ReadFile>,
     pub(super) position: u64,
     /// The lowest base offset allowed from this position on.
     pub(super) floor: Offset,
@@ -45,7 +45,7 @@ pub(super) enum ReadResult {
 
 impl SegmentPosition {
     /// `next` is the expected offset, which a misnamed file may still contain.
-    pub(super) fn new(base: Offset, file: Arc<dyn DiskFile>, position: u64, next: Offset) -> Self {
+    pub(super) fn new(base: Offset, file: Arc<dyn ReadFile>, position: u64, next: Offset) -> Self {
         Self { base, file, position, floor: base.min(next) }
     }
 

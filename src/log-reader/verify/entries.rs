@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_types::Offset;
 
 /// Entries per read.
@@ -66,7 +66,7 @@ pub(super) enum Tail {
 /// A range of slots of one index file.
 #[derive(Debug)]
 pub(super) struct Entries<T, const N: usize> {
-    file: Arc<dyn DiskFile>,
+    file: Arc<dyn ReadFile>,
     base: Offset,
     /// The file's length when it was opened.
     len: u64,

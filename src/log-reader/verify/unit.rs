@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use klamm_record::{
     BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredFault, check_records,
 };
-use klamm_storage::disk::{Access, DiskFile};
+use klamm_storage::disk::{Access, ReadFile};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
 use klamm_types::{LeaderEpoch, Offset};
@@ -162,7 +162,7 @@ struct Reader<'a> {
     context: &'a Context,
     unit: &'a Unit,
     path: PathBuf,
-    file: &'a dyn DiskFile,
+    file: &'a dyn ReadFile,
     scanner: Scanner<'a>,
     scratch: &'a mut Scratch,
     order: Order,
@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
         context: &'a Context,
         unit: &'a Unit,
         path: PathBuf,
-        file: &'a dyn DiskFile,
+        file: &'a dyn ReadFile,
         buffers: &'a mut ScanBuffers,
     ) -> io::Result<Self> {
         let ScanBuffers { window, scratch } = buffers;

@@ -215,6 +215,7 @@ fn should_retain_record(header: &BatchHeader, record: &RecordRef<'_>, map: &Offs
 mod tests {
     use klamm_record::{EndMarker, ProducerState, TimestampType};
     use klamm_types::LeaderEpoch;
+    use klamm_types::ProducerEpoch;
 
     use super::*;
 

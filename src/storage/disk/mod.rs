@@ -142,17 +142,13 @@ pub trait Disk: Send + Sync + fmt::Debug {
     }
 }
 
-/// An open file.
+/// Bytes that can be read at any position, which is all that a reader of a log needs.
 #[allow(
     clippy::len_without_is_empty,
     reason = "a length is asked of the system; emptiness is no question here"
 )]
-pub trait DiskFile: Send + Sync + fmt::Debug {
+pub trait ReadFile: Send + Sync + fmt::Debug {
     fn len(&self) -> io::Result<u64>;
-    /// `None` on a disk that no other program can change.
-    fn presence(&self) -> io::Result<Option<Presence>> {
-        Ok(None)
-    }
     /// A single read, which may be short. Returns 0 only at the end of the file.
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize>;
     /// Fills `buffer` up to the end of the file, and returns the number of bytes read. Short reads are retried, because
@@ -172,6 +168,14 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     /// Like [`DiskFile::read_at`], but stops at the first byte that is not in the page cache, if the system can tell.
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read_at(buffer, position)
+    }
+}
+
+/// An open file.
+pub trait DiskFile: ReadFile {
+    /// `None` on a disk that no other program can change.
+    fn presence(&self) -> io::Result<Option<Presence>> {
+        Ok(None)
     }
     /// Writes all pieces contiguously, in one system call if possible.
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()>;
@@ -373,19 +377,9 @@ impl Disk for RealDisk {
     }
 }
 
-impl DiskFile for RealFile {
+impl ReadFile for RealFile {
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.metadata()?.len())
-    }
-
-    fn presence(&self) -> io::Result<Option<Presence>> {
-        // Asking for the times too would make the next write update them in the journal.
-        let wanted = StatxFlags::SIZE | StatxFlags::NLINK;
-        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, wanted) {
-            return Ok(Some(Presence { len: found.stx_size, has_name: found.stx_nlink > 0 }));
-        }
-        let found = self.file.metadata()?;
-        Ok(Some(Presence { len: found.len(), has_name: found.nlink() > 0 }))
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
@@ -400,6 +394,18 @@ impl DiskFile for RealFile {
         };
         self.stats.of(self.kind).bytes_read.fetch_add(count as u64, Ordering::Relaxed);
         Ok(count)
+    }
+}
+
+impl DiskFile for RealFile {
+    fn presence(&self) -> io::Result<Option<Presence>> {
+        // Asking for the times too would make the next write update them in the journal.
+        let wanted = StatxFlags::SIZE | StatxFlags::NLINK;
+        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, wanted) {
+            return Ok(Some(Presence { len: found.stx_size, has_name: found.stx_nlink > 0 }));
+        }
+        let found = self.file.metadata()?;
+        Ok(Some(Presence { len: found.len(), has_name: found.nlink() > 0 }))
     }
 
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {

@@ -16,7 +16,7 @@ use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    Region,
+    ReadFile, Region,
 };
 use super::error::DirectoryOffline;
 use super::reserved_space::SpaceBudget;
@@ -206,7 +206,7 @@ impl Disk for GuardedDisk {
     }
 }
 
-impl DiskFile for GuardedFile {
+impl ReadFile for GuardedFile {
     fn len(&self) -> io::Result<u64> {
         self.health.read_op("stat", &self.path, || self.inner.len())
     }
@@ -218,7 +218,9 @@ impl DiskFile for GuardedFile {
     fn read_cached_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.health.read_op("read", &self.path, || self.inner.read_cached_at(buffer, position))
     }
+}
 
+impl DiskFile for GuardedFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let end = position + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         self.change("write", |len| self.inner.write_at(pieces, position).map(|()| len.max(end)))

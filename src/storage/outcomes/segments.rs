@@ -9,7 +9,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, NO_SEQUENCE};
 use klamm_types::{Offset, ProducerId};
 
 use super::{LossKind, NextKind, OPEN_END, TransactionOutcomes, restore_marker};
-use crate::disk::DiskFile;
+use crate::disk::ReadFile;
 use crate::error::StorageError;
 use crate::fillers::{MARKER_BYTES, MarkerBatch};
 use crate::log_files::{Suffix, file_name};
@@ -39,7 +39,7 @@ enum Step<'a> {
 
 impl TransactionOutcomes {
     /// Scans the log's next segment. If the file has its original name, `origin` is its log and its base offset.
-    pub fn add(&mut self, file: io::Result<Arc<dyn DiskFile>>, origin: Option<(&dyn SegmentSource, Offset)>) {
+    pub fn add(&mut self, file: io::Result<Arc<dyn ReadFile>>, origin: Option<(&dyn SegmentSource, Offset)>) {
         if let Some((log, base)) = origin {
             self.skip_to(base, LossKind::BeforeSegment);
             self.add_index(log, base);
@@ -114,7 +114,7 @@ impl TransactionOutcomes {
         self.snapshots = Some(snapshots.collect());
     }
 
-    fn add_batches(&mut self, file: &dyn DiskFile, base: Option<Offset>) -> io::Result<()> {
+    fn add_batches(&mut self, file: &dyn ReadFile, base: Option<Offset>) -> io::Result<()> {
         let (mut is_first, mut follows_marker) = (true, false);
         walk(file, base, |step| {
             let batch = match step {
@@ -155,7 +155,7 @@ impl TransactionOutcomes {
     /// Identifies the damaged batches as far as their headers chain, and takes the rest as a loss.
     fn add_damage(
         &mut self,
-        file: &dyn DiskFile,
+        file: &dyn ReadFile,
         bytes: Range<u64>,
         resumes: Option<Offset>,
     ) -> io::Result<()> {
@@ -226,7 +226,7 @@ fn end_of_records(header: &BatchHeader, next: Offset, left: u64, resumes: Option
 
 /// The intact batches of a producer that start within `offsets`, in the segment `file` with the base offset `base`.
 pub fn batches_of(
-    file: &dyn DiskFile,
+    file: &dyn ReadFile,
     base: Offset,
     producer_id: ProducerId,
     offsets: &Range<Offset>,
@@ -247,7 +247,7 @@ pub fn batches_of(
 
 /// Visits the intact batches of a file, and the invalid bytes between them. Old message formats have no transactions.
 fn walk(
-    file: &dyn DiskFile,
+    file: &dyn ReadFile,
     base: Option<Offset>,
     mut visit: impl FnMut(Step<'_>) -> io::Result<()>,
 ) -> io::Result<()> {

@@ -17,7 +17,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchFrame};
 use klamm_types::Offset;
 use window::Window;
 
-use crate::disk::DiskFile;
+use crate::disk::ReadFile;
 use crate::error::StorageError;
 
 /// A lookup scans about one index interval, so this window is rarely filled twice.
@@ -72,13 +72,13 @@ pub struct Scanner<'a> {
 
 impl<'a> Scanner<'a> {
     /// Starts at the batch boundary `position`, and reads through `window`. A larger batch gets a buffer of its own.
-    pub fn new(file: &'a dyn DiskFile, position: u64, end: u64, window: &'a mut [u8]) -> Self {
+    pub fn new(file: &'a dyn ReadFile, position: u64, end: u64, window: &'a mut [u8]) -> Self {
         let read_bytes = window.len();
         Self { window: Window::new(file, end, window, read_bytes), position }
     }
 
     /// Like [`Scanner::new`], but allocates its window, of at most `read_bytes`.
-    pub fn reading(file: &'a dyn DiskFile, position: u64, end: u64, read_bytes: usize) -> Self {
+    pub fn reading(file: &'a dyn ReadFile, position: u64, end: u64, read_bytes: usize) -> Self {
         Self { window: Window::new(file, end, &mut [], read_bytes), position }
     }
 

@@ -4,11 +4,11 @@ use std::io;
 
 use bytes::Bytes;
 
-use crate::disk::DiskFile;
+use crate::disk::ReadFile;
 
 /// Never reads at or after `end`.
 pub(super) struct Window<'a> {
-    file: &'a dyn DiskFile,
+    file: &'a dyn ReadFile,
     /// The caller's buffer, which saves a lookup the allocation.
     lent: &'a mut [u8],
     /// Replaces `lent` once that is too small.
@@ -23,7 +23,7 @@ pub(super) struct Window<'a> {
 }
 
 impl<'a> Window<'a> {
-    pub(super) fn new(file: &'a dyn DiskFile, end: u64, lent: &'a mut [u8], read_bytes: usize) -> Self {
+    pub(super) fn new(file: &'a dyn ReadFile, end: u64, lent: &'a mut [u8], read_bytes: usize) -> Self {
         Self { file, lent, owned: Vec::new(), read_bytes, start: 0, filled: 0, end, waits_for_disk: true }
     }
 

@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileKind, FileStat, LockError,
-    Mapped, Region,
+    Mapped, ReadFile, Region,
 };
 use nix::libc;
 use parking_lot::Mutex;
@@ -510,7 +510,7 @@ impl FaultyFile {
     }
 }
 
-impl DiskFile for FaultyFile {
+impl ReadFile for FaultyFile {
     fn len(&self) -> io::Result<u64> {
         let mut state = self.state.lock();
         state.read_call("stat", &self.path)?;
@@ -520,7 +520,9 @@ impl DiskFile for FaultyFile {
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.read(buffer, position)
     }
+}
 
+impl DiskFile for FaultyFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let bytes = pieces.iter().flat_map(|piece| piece.iter().copied()).collect::<Vec<u8>>();
         let now_ms = self.now_ms.load(Ordering::Relaxed);

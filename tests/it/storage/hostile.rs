@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use klamm_storage::disk::{
-    Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
+    Access, DirectoryEntry, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped, ReadFile,
 };
 use klamm_storage::{Disk, DiskFile, RealDisk, Region};
 use parking_lot::Mutex;
@@ -103,7 +103,7 @@ impl Disk for FaultyDisk {
     }
 }
 
-impl DiskFile for HostileFile {
+impl ReadFile for HostileFile {
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
     }
@@ -111,7 +111,9 @@ impl DiskFile for HostileFile {
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.inner.read_some_at(buffer, position)
     }
+}
 
+impl DiskFile for HostileFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         self.faults.writes_tried.fetch_add(1, Ordering::Relaxed);
         self.faults.check(&self.faults.writes, &self.path)?;

@@ -38,10 +38,10 @@ use klamm_types::{Offset, TopicPartition};
 
 use self::edits::Hole;
 use self::transactions::{Holes, Replacements};
-use super::context::State;
 use super::finding::{Finding, Remedy};
 use super::info::{DirectoryInfo, KnownMetadata};
 use super::log::LogOutcome;
+use crate::State;
 
 /// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
