@@ -46,7 +46,8 @@ pub use crate::verify::pass::{Checked, Pass};
 ///
 /// --repair does what log recovery does, but never deletes an intact batch: it replaces only the corrupt batch with an
 /// empty one, and likewise fills offsets that the only replica of a partition has lost. Everything it removes is saved
-/// in .kept files. If the partition has other replicas, it is better to delete its directory and let the broker
+/// in .kept files. A lost transaction marker is written again if the log proves its outcome. Otherwise the transaction
+/// is aborted, its offsets are printed, and the exit code is 3. If the partition has other replicas, it is better to delete its directory and let the broker
 /// replicate it again.
 ///
 /// With -b, klamm fetches each replica from its own broker and compares them from the first common offset to the high
