@@ -1,18 +1,6 @@
 # Where jaq's functions differ from jq's, or are missing. These come after jaq's definitions, and hide them.
 
-# The text is from within a record, so it has the limits of a record.
-def _fromjson: fromjson;
-def fromjson:
-  [limit(2; _check_depth | _fromjson)] as $values
-  | if $values | length == 1 then $values[0] else error("\(tojson) is not one JSON value") end;
-
-def tonumber:
-  if isnumber then .
-  elif isstring and _test("\\A[-+]?([0-9]+\\.?[0-9]*|\\.[0-9]+)([eE][-+]?[0-9]+)?\\z"; null) then _number
-  elif . == "NaN" or . == "nan" then nan
-  elif . == "Infinity" then infinite
-  elif . == "-Infinity" then -infinite
-  else error("cannot parse \(tojson) as a number") end;
+def tonumber: _tonumber;
 def toboolean:
   if isboolean then . elif . == "true" or . == "false" then . == "true"
   else error("cannot parse \(tojson) as a boolean") end;
@@ -23,19 +11,8 @@ def scan($pattern; $flags):
   matches($pattern; "g" + $flags)[] | map(.string) | if length > 1 then .[1:] else .[0] end;
 def scan($pattern): scan($pattern; null);
 
-def _contains($part): contains($part);
-def contains($part):
-  if . == $part or (type == ($part | type) and type != "boolean") then _contains($part)
-  else error("cannot check whether \(tojson) contains \($part | tojson)") end;
+def contains($part): _check_containment($part) | _contains($part);
 def inside($whole): . as $part | $whole | contains($part);
-
-def _has($key): has($key);
-def has($key):
-  if . == null then false
-  elif isobject and ($key | isstring) then _has($key)
-  elif isarray and ($key | isnumber) then 0 <= $key and $key < length
-  else error("cannot check whether \(tojson) has the key \($key | tojson)") end;
-def in($whole): . as $key | $whole | has($key);
 
 def _reverse: reverse;
 def reverse: if length == 0 then [] else _reverse end;

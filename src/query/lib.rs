@@ -1,6 +1,7 @@
 //! jq's language on records: conditions (`--where`) and fields (`%s{.price}`).
 
 mod fast_path;
+mod functions;
 pub mod json;
 mod limits;
 mod mistakes;
@@ -17,8 +18,7 @@ use fast_path::{FastPath, Members};
 use jaq_core::data::HasLut;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
-use jaq_core::native::{self, Fun};
-use jaq_core::{Compiler, Ctx, Cv, DataT, Filter, Lut, Native, ValXs, Vars, unwrap_valr};
+use jaq_core::{Compiler, Ctx, DataT, Filter, Lut, Vars, unwrap_valr};
 use jaq_json::{Map, Val, ValR, read};
 use klamm_record::RecordRef;
 pub use limits::DEPTH_MAX;
@@ -26,11 +26,6 @@ use limits::{Budget, is_deeper, on_large_stack, within_budget};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
-
-const DEFINITIONS: &str = include_str!("definitions.jq");
-
-/// jaq's functions that would end the process.
-const HALTING: [&str; 2] = ["halt", "halt_error"];
 
 /// An error can quote a whole record. A longer message than twice this keeps only its two ends.
 const MESSAGE_END_CHARACTERS: usize = 80;
@@ -96,33 +91,6 @@ impl<'a> HasLut<'a, Limited> for Evaluation<'a> {
         self.budget.step();
         self.lut
     }
-}
-
-fn check_depth<'a>((context, value): Cv<'a, Limited>) -> ValXs<'a, Val> {
-    if let Val::TStr(text) | Val::BStr(text) = &value
-        && !context.data().budget.admits(text)
-    {
-        limits::abandon(QueryError::TooDeep);
-    }
-    native::bome(Ok(value))
-}
-
-fn functions() -> impl Iterator<Item = Fun<Limited>> {
-    let mut own: Vec<Fun<Limited>> = vec![
-        ("_check_depth", native::v(0), Native::<Limited>::new(check_depth)),
-        ("_number", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(&text)))),
-    ];
-    own.extend(operators::functions());
-    own.extend(patterns::functions());
-    let hidden: Vec<&str> = own.iter().map(|(name, ..)| *name).chain(HALTING).collect();
-    let of_jaq = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
-    of_jaq.filter(move |(name, ..)| !hidden.contains(name)).chain(own)
-}
-
-fn definitions() -> Vec<Def<&'static str>> {
-    let of_jaq = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
-    let own = load::parse(DEFINITIONS, |parser| parser.defs()).into_iter().flatten();
-    of_jaq.filter(|definition| !HALTING.contains(&definition.name)).chain(own).collect()
 }
 
 /// What jq's `select` does with a record.
@@ -230,7 +198,7 @@ impl Query {
         // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
         let code = if term.is_some() { REWRITTEN } else { text };
         let rewritten = term.map(|body| Def { name: REWRITTEN, args: Vec::new(), body });
-        let mut definitions: Vec<Def<&str>> = definitions();
+        let mut definitions: Vec<Def<&str>> = functions::definitions();
         definitions.extend(rewritten);
         let arena = Arena::default();
         let loaded = Loader::new(definitions).load(&arena, File { code, path: () });
@@ -250,7 +218,7 @@ impl Query {
         })?;
         let has_variables = text.contains('$');
         let variables = VARIABLES.into_iter().filter(|_| has_variables);
-        let compiler = Compiler::default().with_funs(functions()).with_global_vars(variables);
+        let compiler = Compiler::default().with_funs(functions::natives()).with_global_vars(variables);
         let filter = compiler.compile(modules).map_err(|errors| {
             let names = errors.iter().flat_map(|(_, errors)| {
                 errors.iter().map(|(name, kind)| format!("{} {name}", kind.as_str()))

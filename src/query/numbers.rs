@@ -10,15 +10,21 @@ use jaq_core::ops::Cmp;
 use jaq_json::{Error, Num, Val, ValR};
 use jaq_std::ValT as _;
 
-/// `text` is a decimal number, which need not be JSON: `007`, `+.5`.
-pub(crate) fn parse(text: &Val) -> ValR {
-    let digits = String::from_utf8_lossy(text.as_bytes().unwrap_or_default());
-    let digits = digits.trim_start_matches('+');
-    // A fraction keeps its text, which must print as JSON.
-    if digits.contains(['.', 'e', 'E']) && !crate::json::is_valid(digits.as_bytes(), 0) {
-        return digits.parse::<f64>().map(Val::from).map_err(Error::str);
+/// `tonumber`. A string need not be JSON: `007`, `+.5`.
+pub(crate) fn parse(value: Val) -> ValR {
+    let text = match &value {
+        Val::Num(_) => return Ok(value),
+        Val::TStr(text) => str::from_utf8(text).unwrap_or_default(),
+        _ => "",
+    };
+    let double: f64 =
+        text.parse().map_err(|_| Error::str(format_args!("cannot parse {value} as a number")))?;
+    // A fraction that keeps its digits is printed with them, so they must be JSON.
+    let is_integer = text.trim_start_matches(['+', '-']).bytes().all(|byte| byte.is_ascii_digit());
+    if is_integer || crate::json::is_valid(text.as_bytes(), 0) {
+        return <Val as jaq_core::ValT>::from_num(text.trim_start_matches('+'));
     }
-    <Val as jaq_core::ValT>::from_num(digits)
+    Ok(double.into())
 }
 
 /// jaq would give an infinity, which a condition would take for a large number.

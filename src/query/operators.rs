@@ -6,7 +6,7 @@ use jaq_core::native::{self, Fun};
 use jaq_core::ops::{Cmp, Math};
 use jaq_json::Val;
 
-use crate::syntax::{Term, children};
+use crate::syntax::{Term, children, constant_string};
 use crate::{Limited, numbers};
 
 const COMPARISONS: [(Cmp, &str); 6] = [
@@ -24,6 +24,7 @@ pub(crate) fn replace(query: &mut Term<'_>) {
     let mut open = vec![query];
     while let Some(term) = open.pop() {
         if let Term::BinOp(left, operator, right) = term
+            && !is_same_in_jaq(left, operator, right)
             && let Some(function) = function_of(operator)
         {
             // jq runs the left operand once for each result of the right one. That decides whether a true result
@@ -33,6 +34,13 @@ pub(crate) fn replace(query: &mut Term<'_>) {
         }
         open.extend(children(term));
     }
+}
+
+/// jaq's own operators are faster. These differ only in the order of their operands, which a literal makes irrelevant.
+fn is_same_in_jaq(left: &Term<'_>, operator: &BinaryOp<&str>, right: &Term<'_>) -> bool {
+    let is_literal = |term: &Term<'_>| matches!(term, Term::Num(_)) || constant_string(term).is_some();
+    matches!(operator, BinaryOp::Math(Math::Add | Math::Sub | Math::Mul))
+        && (is_literal(left) || is_literal(right))
 }
 
 fn function_of(operator: &BinaryOp<&str>) -> Option<&'static str> {

@@ -44,7 +44,8 @@ def any_value(draw: random.Random, depth: int = 2) -> Any:
         return [any_value(draw, depth - 1) for _ in range(draw.randrange(4))]
     if kind == 5:
         return {key: any_value(draw, depth - 1) for key in draw.sample("abx", draw.randrange(3))}
-    return draw.choice([[None, True, False], NUMBERS, STRINGS, STRINGS][kind])
+    scalars: list[list[Any]] = [[None, True, False], NUMBERS, STRINGS, STRINGS]
+    return draw.choice(scalars[kind])
 
 
 def record(draw: random.Random) -> Any:
