@@ -56,7 +56,7 @@ pub fn names_offset(text: &str, offset: i64) -> bool {
 
 /// What one command printed of one topic.
 pub struct Reading {
-    pub topic: Name,
+    topic: Name,
     pub output: Output,
     /// By partition and offset, with key and value.
     shown: BTreeMap<(usize, i64), (String, String)>,
@@ -107,7 +107,10 @@ impl Reading {
         if ![0, 1, 3].contains(&self.output.code) {
             return Err(self.fault("the reader fails"));
         }
-        if self.output.code != 0 && !is_damaged {
+        // A broker finds aborted transactions by this index alone. No reader needs the others.
+        let may_refuse =
+            topic.partitions.iter().any(|partition| partition.damaged_indexes.contains(&"txnindex"));
+        if self.output.code != 0 && !is_damaged && !may_refuse {
             return Err(self.fault("a loss or failure is reported that did not happen"));
         }
         let may_be_open =
@@ -217,7 +220,7 @@ pub fn check_verify(model: &Model, output: &Output) -> Result<(), Fault> {
     let mut may_find_damage = false;
     for (name, topic) in &model.topics {
         for (number, partition) in topic.partitions.iter().enumerate() {
-            may_find_damage |= partition.has_damaged_index || !partition.damages.is_empty();
+            may_find_damage |= !partition.damaged_indexes.is_empty() || !partition.damages.is_empty();
             let has_loss =
                 partition.records.iter().any(|record| record.is_required() && partition.is_destroyed(record));
             if has_loss && !(output.code == 3 && output.stdout.contains(&format!("{name}-{number}"))) {

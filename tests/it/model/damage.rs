@@ -5,14 +5,14 @@ use std::ops::Range;
 
 use super::check::{Fault, names_offset};
 use super::segments::Segment;
-use super::state::{Damage, Partition};
+use super::state::{Damage, Model, Partition};
 use super::steps::{Harm, Name};
 use super::world::World;
 
 /// The files of a segment as they were before a damage, in the directory `savedNUMBER`.
 pub struct SavedFiles {
     number: usize,
-    pub topic: Name,
+    topic: Name,
     pub harm: Harm,
     partition: usize,
     stem: String,
@@ -71,7 +71,43 @@ fn is_detectable(partition: &Partition, harm: Harm) -> bool {
     !(changes_offsets && partition.was_compacted)
 }
 
+fn names_transaction_in_doubt(text: &str, partition: &Partition) -> bool {
+    let in_doubt = partition.records.iter().filter(|record| partition.is_in_doubt(record));
+    in_doubt.filter_map(|record| record.offset).any(|offset| names_offset(text, offset))
+}
+
+/// The next writer removes a torn batch from the end of a log, even a synced one. Its error is the last report of that loss.
+pub fn accept_torn_tails(model: &mut Model, messages: &str) {
+    for (name, topic) in &mut model.topics {
+        for (index, partition) in topic.partitions.iter_mut().enumerate() {
+            let is_error = |line: &&str| line.contains("ERROR") && line.contains(&format!("{name}-{index}"));
+            let errors = || messages.lines().filter(is_error);
+            let has_aborted =
+                errors().any(|line| line.contains("abort") && names_transaction_in_doubt(line, partition));
+            let is_reported =
+                |offset| errors().any(|line| line.contains("torn") && names_offset(line, offset));
+            partition.accept_losses(
+                |damage| damage.is_torn_tail && is_reported(damage.offsets.start),
+                has_aborted,
+            );
+        }
+    }
+}
+
 impl World {
+    /// Takes note of what the writers of this step have said.
+    pub fn note_messages(&mut self) {
+        let mut messages = self.shell.take_messages();
+        if self.model.is_served {
+            messages += &self.shell.read("broker.log");
+        }
+        messages.extend(self.writers.iter().map(|writer| self.shell.read(&format!("{}.err", writer.name))));
+        accept_torn_tails(&mut self.model, &messages);
+        let numbers: Vec<usize> =
+            self.model.partitions().flat_map(|it| &it.damages).map(|it| it.number).collect();
+        self.saved.retain(|saved| numbers.contains(&saved.number));
+    }
+
     fn log_file(&self, topic: Name, partition: usize, stem: &str) -> Option<Vec<u8>> {
         fs::read(self.shell.path(&format!("{}/{topic}-{partition}/{stem}.log", self.directory))).ok()
     }
@@ -105,13 +141,15 @@ impl World {
         let Some(index) = place.checked_rem(found.len()) else { return Ok(()) };
         let Target { segment, command, lost } = found.swap_remove(index);
         let stem = segment.stem.clone();
-        if lost.is_empty() {
-            self.model.partition(topic, partition).has_damaged_index = true;
+        if let Harm::RemoveIndex { suffix } | Harm::OverwriteIndex { suffix } = harm {
+            self.model.partition(topic, partition).damaged_indexes.push(suffix);
             return self.must(&command).map(drop);
         }
         let number = self.take_numbers(1);
         self.must(&format!("mkdir saved{number}; cp -a {folder}/{stem}.* saved{number}; {command}"))?;
-        self.model.partition(topic, partition).damages.push(Damage { number, offsets: lost });
+        let is_torn_tail = matches!(harm, Harm::ChangeByte { .. } | Harm::Truncate { into_batch: 1.. })
+            && segments.last().is_some_and(|last| last.offsets().end == lost.end);
+        self.model.partition(topic, partition).damages.push(Damage { number, offsets: lost, is_torn_tail });
         let damaged = self.log_file(topic, partition, &stem);
         self.saved.push(SavedFiles {
             number,
@@ -156,11 +194,11 @@ impl World {
         let mut has_reason = false;
         for (name, topic) in &mut self.model.topics {
             for (index, partition) in topic.partitions.iter_mut().enumerate() {
-                let in_doubt = partition.records.iter().filter(|record| partition.is_in_doubt(record));
-                let is_named = text.contains(&format!("{name}-{index}"))
-                    && in_doubt.filter_map(|record| record.offset).any(|offset| names_offset(&text, offset));
+                let is_named =
+                    text.contains(&format!("{name}-{index}")) && names_transaction_in_doubt(&text, partition);
                 has_reason |= is_named;
-                partition.repair(output.code == 3 && is_named);
+                partition.accept_losses(|_| true, output.code == 3 && is_named);
+                partition.damaged_indexes.clear();
             }
         }
         self.saved.clear();

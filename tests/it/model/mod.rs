@@ -54,12 +54,13 @@ fn variant(value: &impl Debug) -> String {
     format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect()
 }
 
-fn run(steps: &[Step], only_reader: Option<&str>) -> Option<Failure> {
-    let mut world = World::new(&binary(), only_reader);
+fn run(steps: &[Step], readers: Option<&str>) -> Option<Failure> {
+    let mut world = World::new(&binary(), readers);
     let (index, fault) =
         steps.iter().enumerate().find_map(|(index, step)| Some((index, world.step(step).err()?)))?;
     let harm = world.saved.last().map_or(String::new(), |saved| format!(" with {}", variant(&saved.harm)));
-    let title = format!("after {}{harm}: {}", variant(&steps[index]), fault.summary());
+    let served = if world.model.is_served { " while served" } else { "" };
+    let title = format!("after {}{harm}{served}: {}", variant(&steps[index]), fault.summary());
     Some(Failure { fault, script: world.shell.script(), steps_run: index + 1, title })
 }
 
@@ -68,7 +69,7 @@ fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
     let mut runner = TestRunner::new(Config { rng_seed: RngSeed::Fixed(seed), ..Config::default() });
     let mut tree = Plan::sequential_strategy(STEPS).new_tree(&mut runner).unwrap();
     let (_, steps, seen) = tree.current();
-    let mut failure = run(&steps, std::env::var("KLAMM_MODEL_READER").ok().as_deref())?;
+    let mut failure = run(&steps, std::env::var("KLAMM_MODEL_READERS").ok().as_deref())?;
     if known.contains_key(&failure.title) {
         return Some(failure);
     }
@@ -78,15 +79,15 @@ fn run_case(seed: u64, known: &BTreeMap<String, Vec<u64>>) -> Option<Failure> {
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let mut has_candidate = tree.simplify();
     while has_candidate && Instant::now() < deadline {
-        let only_reader = Some(failure.fault.reader.unwrap_or_default());
-        has_candidate =
-            match run(&tree.current().1, only_reader).filter(|smaller| smaller.title == failure.title) {
-                Some(smaller) => {
-                    failure = smaller;
-                    tree.simplify()
-                }
-                None => tree.complicate() || tree.simplify(),
-            };
+        let readers = Some(failure.fault.reader.unwrap_or_default());
+        has_candidate = match run(&tree.current().1, readers).filter(|smaller| smaller.title == failure.title)
+        {
+            Some(smaller) => {
+                failure = smaller;
+                tree.simplify()
+            }
+            None => tree.complicate() || tree.simplify(),
+        };
     }
     Some(failure)
 }
@@ -96,10 +97,12 @@ fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
     eprintln!("KLAMM_SEED={first_seed}");
     let started = Instant::now();
     let mut failed = BTreeMap::<String, Vec<u64>>::new();
-    let mut count = 0;
+
     for seed in (first_seed..).take(cases as usize).take_while(|_| started.elapsed() < duration) {
-        count += 1;
-        let Some(Failure { fault, script, title, .. }) = run_case(seed, &failed) else { continue };
+        let Some(Failure { fault, script, title, .. }) = run_case(seed, &failed) else {
+            eprintln!("seed {seed} passed; {} s so far", started.elapsed().as_secs());
+            continue;
+        };
         eprintln!("FAILED with KLAMM_SEED={seed} KLAMM_MODEL_CASES=1, {title}");
         let seeds = failed.entry(title).or_default();
         if seeds.is_empty() {
@@ -108,7 +111,7 @@ fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
         }
         seeds.push(seed);
     }
-    eprintln!("{count} histories in {} s", started.elapsed().as_secs());
+
     assert!(failed.is_empty(), "the faults and their seeds: {failed:?}");
 }
 

@@ -1,8 +1,9 @@
 //! The readers that run after each step.
 
 use super::check::{FORMAT, Fault, Reading, check_verify};
+use super::damage::accept_torn_tails;
 use super::shell::Output;
-use super::state::{Model, Outcome, Record};
+use super::state::{Model, Outcome, Record, Topic};
 use super::steps::{KEYS, Name, Route, TOPICS};
 use super::world::{TIMEOUT, World, broker_settings};
 
@@ -51,7 +52,9 @@ impl World {
 
     /// Runs a reader. Its commands stay in the script only if it fails.
     fn reader(&mut self, name: Name, read: impl FnOnce(&mut Self) -> Result<(), Fault>) -> Result<(), Fault> {
-        if name != WHOLE_TOPIC[0].0 && self.only_reader.as_ref().is_some_and(|only| only != name) {
+        if name != WHOLE_TOPIC[0].0
+            && self.readers.as_ref().is_some_and(|names| names.split(',').all(|it| it != name))
+        {
             return Ok(());
         }
         let length = self.shell.script_length();
@@ -74,7 +77,11 @@ impl World {
                 self.reader(name, |world| {
                     let reading = world
                         .read(topic, &command.replace("TOPIC", topic).replace("DIR", &world.directory))?;
-                    reading.check(&model.topics[topic], |_, _| true)?;
+                    let mut known = model.topics[topic].clone();
+                    if *name == "dump-segment" {
+                        known.tolerate_deleted();
+                    }
+                    reading.check(&known, |_, _| true)?;
                     if world.is_idle() && *name == WHOLE_TOPIC[0].0 {
                         reading.teach(model.topics.get_mut(topic).unwrap())?;
                     }
@@ -89,11 +96,18 @@ impl World {
                 }
             }
         }
-        self.reader("verify", |world| {
-            check_verify(model, &world.shell.run(&format!("klamm verify {}", world.directory))?)
-        })?;
+        self.reader("verify", |world| world.verify(model))?;
         self.reader("topics list", |world| world.list_topics(model))?;
         self.reader("the directory with the old name", Self::read_successors)
+    }
+
+    fn verify(&mut self, model: &Model) -> Result<(), Fault> {
+        let mut command = format!("klamm verify -d {}", self.directory);
+        // The preallocated indexes of a hundred internal partitions in use take a debug build seconds.
+        if !self.is_shut_down_cleanly() {
+            command.extend(model.topics.keys().map(|topic| format!(" {topic}")));
+        }
+        check_verify(model, &self.shell.run(&command)?)
     }
 
     fn read_tail(&mut self, model: &Model, topic: Name, partition: usize) -> Result<(), Fault> {
@@ -161,11 +175,16 @@ impl World {
 
     fn read_in_new_group(&mut self) -> Result<(), Fault> {
         let mut model = self.model.clone();
-        model.allow_housekeeping();
         let directory = self.expendable_directory()?;
-        for (name, topic) in &model.topics {
+        for name in self.model.topics.keys().copied().collect::<Vec<_>>() {
             let command = format!("consume {name} -g reader --commit never -e -d {directory} {TIMEOUT}");
-            self.read(name, &command)?.check(topic, |_, _| true)?;
+            let reading = self.read(name, &command)?;
+            let before = model.clone();
+            accept_torn_tails(&mut model, &reading.output.stderr);
+            // It may have reported a torn tail as a reader, before it removed that as a writer.
+            let mut expected = if reading.output.code == 0 { model.clone() } else { before };
+            expected.allow_housekeeping();
+            reading.check(&expected.topics[name], |_, _| true)?;
         }
         Ok(())
     }
@@ -179,11 +198,12 @@ impl World {
             return Ok(());
         }
         let mut model = Model { is_served: true, ..self.model.clone() };
-        model.allow_housekeeping();
         let directory = self.expendable_directory()?;
         let flags: String =
             broker_settings(&model.file_defaults).iter().map(|pair| format!(" --set {pair}")).collect();
         self.start_broker("second", &directory, &flags)?;
+        accept_torn_tails(&mut model, &self.shell.read("second.log"));
+        model.allow_housekeeping();
         self.fetch_from("second", &model)?;
         self.shell.run("kill -9 $second; wait $second").map(drop)
     }
@@ -192,15 +212,15 @@ impl World {
         for (name, topic) in &model.topics {
             let mut reading =
                 self.read(name, &format!("consume {name} -e -b ${broker}_address {TIMEOUT}"))?;
-            self.add_broker_log(broker, &mut reading);
+            self.add_broker_log(broker, topic, &mut reading);
             reading.check(topic, |_, _| true)?;
         }
         Ok(())
     }
 
     /// The protocol cannot tell a consumer that a gap is damage, so the broker's log speaks for it.
-    fn add_broker_log(&self, broker: &str, reading: &mut Reading) {
-        let is_damaged = self.model.topics[reading.topic].partitions.iter().any(|it| !it.damages.is_empty());
+    fn add_broker_log(&self, broker: &str, topic: &Topic, reading: &mut Reading) {
+        let is_damaged = topic.partitions.iter().any(|it| !it.damages.is_empty());
         let log = self.shell.read(&format!("{broker}.log"));
         let errors: Vec<&str> =
             log.lines().filter(|line| line.contains("ERROR") || line.contains("WARN")).collect();
@@ -220,8 +240,11 @@ impl World {
         let limit = count.map_or(String::new(), |count| format!(" -c {count}"));
         let mut reading =
             self.read(topic, &format!("consume {topic} -g {group} -e{limit} {}", self.target(route)))?;
+        if reading.output.code == 0 {
+            self.note_messages();
+        }
         if self.model.is_served {
-            self.add_broker_log("broker", &mut reading);
+            self.add_broker_log("broker", &self.model.topics[topic], &mut reading);
         }
         let known = self.model.topics.get_mut(topic).unwrap();
         let starts: Vec<i64> =

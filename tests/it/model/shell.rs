@@ -36,6 +36,8 @@ pub struct Shell {
     codes: Receiver<String>,
     binary: PathBuf,
     script: Vec<String>,
+    /// The standard error of recent commands.
+    messages: String,
     home: TempDir,
 }
 
@@ -65,7 +67,15 @@ impl Shell {
         let (sender, codes) = channel();
         let lines = BufReader::new(bash.stdout.take().unwrap()).lines();
         thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
-        Self { bash, guard, codes, binary: binary.to_owned(), script: Vec::new(), home }
+        Self {
+            bash,
+            guard,
+            codes,
+            binary: binary.to_owned(),
+            script: Vec::new(),
+            messages: String::new(),
+            home,
+        }
     }
 
     pub fn path(&self, relative: &str) -> PathBuf {
@@ -85,6 +95,7 @@ impl Shell {
         let code = self.codes.recv_timeout(PATIENCE).ok().map(|code| code.parse().unwrap());
         let output =
             Output { code: code.unwrap_or(-1), stdout: self.read("stdout"), stderr: self.read("stderr") };
+        self.messages += &output.stderr;
         match code {
             Some(_) => Ok(output),
             None => Err(Fault::new("a command does not end", &output)),
@@ -101,6 +112,10 @@ impl Shell {
     /// Adds a line to the script without running it.
     pub fn note(&mut self, line: &str) {
         self.script.push(line.to_owned());
+    }
+
+    pub fn take_messages(&mut self) -> String {
+        std::mem::take(&mut self.messages)
     }
 
     pub fn script_length(&self) -> usize {

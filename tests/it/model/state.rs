@@ -31,7 +31,8 @@ pub struct Partition {
     /// In the order in which they were written. Deleted records stay.
     pub records: Vec<Record>,
     pub damages: Vec<Damage>,
-    pub has_damaged_index: bool,
+    /// The suffixes of the indexes that were damaged.
+    pub damaged_indexes: Vec<&'static str>,
     pub was_compacted: bool,
     /// The end of the log at the last clean shutdown. A loss beyond it looks like a torn write.
     pub synced_end: i64,
@@ -43,6 +44,8 @@ pub struct Partition {
 pub struct Damage {
     pub number: usize,
     pub offsets: Range<i64>,
+    /// It left part of a batch at the end of the log.
+    pub is_torn_tail: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -99,6 +102,16 @@ impl Record {
     }
 }
 
+impl Topic {
+    /// For a reader of segments rather than of the log: a trimmed record stays in its file until the whole file is deleted.
+    pub fn tolerate_deleted(&mut self) {
+        let records = self.partitions.iter_mut().flat_map(|partition| &mut partition.records);
+        for record in records.filter(|record| record.deletion == Deletion::Done) {
+            record.deletion = Deletion::Allowed;
+        }
+    }
+}
+
 impl Partition {
     pub fn last_offset(&self) -> Option<i64> {
         self.records.iter().filter_map(|record| record.offset).max()
@@ -132,16 +145,16 @@ impl Partition {
         }
     }
 
-    /// The user has accepted the loss. Only a repair that said so may have aborted the transactions in doubt.
-    pub fn repair(&mut self, has_aborted: bool) {
-        let damaged = self.clone();
+    /// The user has been told of these losses for the last time. Transactions in doubt are aborted only if that was said too.
+    pub fn accept_losses(&mut self, is_accepted: impl Fn(&Damage) -> bool, has_aborted: bool) {
+        let mut accepted = self.clone();
+        accepted.damages.retain(&is_accepted);
         for record in &mut self.records {
-            if damaged.is_destroyed(record) || (has_aborted && damaged.is_in_doubt(record)) {
+            if accepted.is_destroyed(record) || (has_aborted && accepted.is_in_doubt(record)) {
                 record.allow_deletion();
             }
         }
-        self.damages.clear();
-        self.has_damaged_index = false;
+        self.damages.retain(|damage| !is_accepted(damage));
     }
 
     /// Compaction may remove a record without a key, one that a later record replaces, and a tombstone whose time is up.

@@ -32,13 +32,13 @@ pub struct World {
     pub writers: Vec<Writer>,
     pub saved: Vec<SavedFiles>,
     pub group: String,
-    /// If set, only this reader runs, beside the one that the model learns from.
-    pub only_reader: Option<String>,
+    /// If set, only these readers run, beside the one that the model learns from. Commas separate the names.
+    pub readers: Option<String>,
     next_number: usize,
 }
 
 impl World {
-    pub fn new(binary: &Path, only_reader: Option<&str>) -> Self {
+    pub fn new(binary: &Path, readers: Option<&str>) -> Self {
         Self {
             shell: Shell::start(binary),
             model: Model::default(),
@@ -47,7 +47,7 @@ impl World {
             writers: Vec::new(),
             saved: Vec::new(),
             group: "g".to_owned(),
-            only_reader: only_reader.map(str::to_owned),
+            readers: readers.map(str::to_owned),
             next_number: 1,
         }
     }
@@ -55,10 +55,13 @@ impl World {
     /// Runs a step, and then every reader.
     pub fn step(&mut self, step: &Step) -> Result<(), Fault> {
         let length = self.shell.script_length();
+        self.shell.take_messages();
         self.apply(step)?;
         if self.shell.script_length() == length {
             return Ok(());
         }
+        self.note_messages();
+
         if !self.is_idle() {
             self.model.allow_housekeeping();
             self.await_markers()?;
@@ -268,7 +271,7 @@ impl World {
         self.write(&format!("topics delete {topic} --execute"), route, |model| {
             drop(model.topics.remove(topic))
         })?;
-        self.saved.retain(|saved| saved.topic != topic);
+
         self.end_writers_of_deleted(topic)
     }
 

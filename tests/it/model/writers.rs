@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::check::Fault;
+use super::damage::accept_torn_tails;
 use super::shell::{BACKGROUND, Output};
 use super::state::{Deletion, Outcome, Record, Settings};
 use super::steps::{Ending, KEYS, Lines, Name, Produce, Route};
@@ -16,7 +17,7 @@ const ONE_LINE: Lines = Lines { count: 1, key: None, is_tombstone: false };
 
 pub struct Writer {
     /// Of its shell variable and its files.
-    name: String,
+    pub name: String,
     descriptor: usize,
     options: Produce,
     partitions: Vec<usize>,
@@ -291,6 +292,7 @@ impl World {
 
     /// Tells the model how a writer has ended.
     fn conclude(&mut self, mut writer: Writer, ending: Ending, output: &Output) -> Result<(), Fault> {
+        accept_torn_tails(&mut self.model, &output.stderr);
         let own: Vec<(usize, usize)> = writer.pending.clone();
         if !writer.is_orphaned {
             self.acknowledge(&mut writer, output)?;
@@ -309,7 +311,7 @@ impl World {
         let is_handled = matches!(ending, Ending::Signal { name, .. } if HANDLED_SIGNALS.contains(&name));
         let must_send =
             is_handled && (writer.options.transactional_id.is_none() || outcome == Outcome::Committed);
-        if must_send && !is_complete {
+        if must_send && !is_complete && !writer.may_fail {
             return Err(Fault::new("a writer does not send what it has read", output));
         }
         if let Some(id) = writer.options.transactional_id.filter(|_| outcome != Outcome::Open) {
@@ -370,6 +372,7 @@ impl World {
                 ending: Some(Ending::EndOfInput),
             })?;
         }
+        self.note_messages();
         self.read_files(&mut self.model.clone())?;
         self.must(&format!("kill -CONT ${process}")).map(drop)
     }
