@@ -116,7 +116,6 @@ fn run_cases(first_seed: u64, cases: u64, duration: Duration) {
 }
 
 #[test]
-#[ignore = "readers do not warn of open transactions yet, and the transactions command takes no -d"]
 fn no_record_is_lost_or_hidden_in_a_sample_of_histories() {
     let cases = variable("KLAMM_MODEL_CASES").unwrap_or(SAMPLE_CASES);
     run_cases(variable("KLAMM_SEED").unwrap_or(SAMPLE_SEED), cases, Duration::MAX);

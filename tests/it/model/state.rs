@@ -217,8 +217,17 @@ impl Model {
         self.setting(topic, "cleanup.policy").unwrap_or("delete").contains(policy)
     }
 
+    /// Whether anything but their age can remove records.
+    pub fn is_limited_otherwise(&self, topic: &str) -> bool {
+        self.has_size_limit(topic) || self.has_policy(topic, "compact")
+    }
+
+    fn has_size_limit(&self, topic: &str) -> bool {
+        self.setting(topic, "retention.bytes").is_some_and(|bytes| bytes != "-1")
+    }
+
     fn retention_days(&self, topic: &str) -> Option<u32> {
-        if self.setting(topic, "retention.bytes").is_some_and(|bytes| bytes != "-1") {
+        if self.has_size_limit(topic) {
             return Some(0);
         }
         let built_in = (self.is_served && self.is_created_by_serve).then_some(BUILT_IN_RETENTION);

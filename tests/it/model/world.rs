@@ -238,7 +238,7 @@ impl World {
         }
         let pairs = broker_settings(settings).join(" ");
         self.write(&format!("configs set broker {pairs}"), route, |model| {
-            model.dynamic_defaults.extend(settings)
+            model.dynamic_defaults.extend(settings);
         })
     }
 
@@ -269,7 +269,7 @@ impl World {
             return Ok(());
         }
         self.write(&format!("topics delete {topic} --execute"), route, |model| {
-            drop(model.topics.remove(topic))
+            model.topics.remove(topic);
         })?;
 
         self.end_writers_of_deleted(topic)
@@ -277,9 +277,8 @@ impl World {
 
     /// Starts a broker with the shell variables `NAME` and `NAME_address`, and the log `NAME.log`.
     pub fn start_broker(&mut self, name: &str, directory: &str, flags: &str) -> Result<(), Fault> {
-        self.shell.run(&format!(
-            "rm -f ready; {BACKGROUND} klamm serve -d {directory} --listen 127.0.0.1:0 {flags} > ready 2> {name}.log & {name}=$!"
-        ))?;
+        let command = format!("klamm serve -d {directory} --listen 127.0.0.1:0 {flags}");
+        self.shell.run(&format!("rm -f ready; {BACKGROUND} {command} > ready 2> {name}.log & {name}=$!"))?;
         let ready = format!("await ${name} '[ -s ready ]' && {name}_address=$(sed 's/.*listener=//' ready)");
         let output = self.shell.run(&ready)?;
         if output.code != 0 {
@@ -303,7 +302,7 @@ impl World {
         if is_durable {
             flags.push_str(" --durable");
         }
-        // The commands that it takes over from may still apply the earlier settings.
+
         self.model.is_created_by_serve |= !self.has_directory();
         self.model.file_defaults = settings.clone();
         self.model.is_served = true;

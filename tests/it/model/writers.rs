@@ -91,9 +91,8 @@ impl World {
         }
         let Writer { name, descriptor, .. } = &writer;
         let command = writer.command(&target);
-        self.must(&format!(
-            "mkfifo {name}.in; {BACKGROUND} {command} < {name}.in > {name}.out 2> {name}.err & {name}=$!; exec {descriptor}<> {name}.in"
-        ))?;
+        let start = format!("{BACKGROUND} {command} < {name}.in > {name}.out 2> {name}.err & {name}=$!");
+        self.must(&format!("mkfifo {name}.in; {start}; exec {descriptor}<> {name}.in"))?;
         self.send(&mut writer, &input)?;
         match options.ending {
             Some(ending) => self.end(writer, ending),
@@ -318,10 +317,10 @@ impl World {
             self.model.end_transaction(id, outcome);
         }
         self.model.allow_housekeeping();
-        // The command that imports old records does not delete them.
+        // The command that imports old records does not delete them for their age.
         let Produce { topic, age_days, .. } = writer.options;
         let is_alone = self.is_idle() && writer.options.ending == Some(Ending::EndOfInput);
-        if is_alone && age_days > 0 && !self.model.has_policy(topic, "compact") {
+        if is_alone && age_days > 0 && !self.model.is_limited_otherwise(topic) {
             for (partition, index) in own {
                 self.model.partition(topic, partition).records[index].deletion = Deletion::Forbidden;
             }
