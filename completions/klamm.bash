@@ -4804,7 +4804,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__abort)
-            opts="-b -F -X -h --execute --force --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --force --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4815,6 +4815,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4842,7 +4850,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__describe)
-            opts="-b -F -X -h --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4853,6 +4861,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4880,7 +4896,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__find__subcmd__hanging)
-            opts="-b -F -X -h --broker --longer-than --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --broker --longer-than --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4899,6 +4915,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4926,7 +4950,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__list)
-            opts="-b -F -X -h --state --longer-than --pattern --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --state --longer-than --pattern --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4949,6 +4973,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4976,7 +5008,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__producers)
-            opts="-b -F -X -h --open --broker --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --open --broker --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4991,6 +5023,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -5018,7 +5058,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__terminate)
-            opts="-b -F -X -h --execute --json --bootstrap --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5029,6 +5069,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
