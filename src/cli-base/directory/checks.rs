@@ -72,7 +72,8 @@ impl Directory {
             LATEST => log.damage_at_end(),
             _ => return,
         };
-        damage.iter().flatten().for_each(|damage| Finding::of(damage).report());
+        let damage = damage.iter().flatten().filter(|damage| !self.is_left_out(partition, damage));
+        damage.for_each(|damage| self.finding_of(damage).report());
     }
 
     /// The damage in a partition from offset `from` on, as far as the segment boundaries reveal it.

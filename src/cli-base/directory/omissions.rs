@@ -46,8 +46,8 @@ impl Omissions {
             TransactionOutcome::Unknown => {
                 if self.reported.insert(producer) {
                     let text = format!(
-                        "skipping a transaction of producer {producer} from offset {} on: its commit or abort marker \
-                         may be lost; --uncommitted prints it",
+                        "skipping the transaction of producer {producer} that starts at offset {}: its commit or abort \
+                         marker may be lost; --uncommitted prints it",
                         offsets.start
                     );
                     notices.push_back(Finding::new(Severity::Damage, text));

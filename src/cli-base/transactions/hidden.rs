@@ -67,7 +67,8 @@ pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String 
 
 pub(crate) fn description(offset: i64, target: &str) -> String {
     format!(
-        "an open transaction hides the records from offset {offset} on; 'klamm transactions list{target}' shows its \
-         id, and 'klamm transactions terminate ID --execute{target}' aborts it"
+        "an open transaction hides the records from offset {offset} on, unless they are read with --uncommitted; \
+         'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
+         aborts it"
     )
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
-use klamm_record::{BatchError, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
+use klamm_record::{BatchError, BatchHeader, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::DamageKind;
 use klamm_storage::disk::ReadFile;
 use klamm_types::Offset;
@@ -134,6 +134,9 @@ impl Log<'_, '_> {
 
     fn entry(&mut self, raw: &RawBatch<'_>, is_intact: bool, scratch: &mut Scratch) -> Result<(), DumpError> {
         let position = raw.position;
+        if is_intact && let Some(expected) = self.misplacement(raw) {
+            return self.misplaced(raw, expected, scratch);
+        }
         let read = match raw.frame() {
             Ok(frame) if frame.magic == MAGIC => raw
                 .batch()
@@ -141,13 +144,44 @@ impl Log<'_, '_> {
             Ok(_) => LegacyMessage::first(raw.bytes).map(|message| self.legacy(position, &message, scratch)),
             Err(error) => Err(error),
         };
-        if let Err(error) = read.unwrap_or_else(|error| Ok(Err(error)))? {
-            self.skip(
-                position..position + raw.bytes.len() as u64,
-                &format_args!("position {position}: {error}"),
-            )?;
+        read.unwrap_or_else(|error| Ok(Err(error)))?.or_else(|error| self.skip_entry(raw, &error))
+    }
+
+    /// The base offset that an intact batch must have between its neighbors, if it has another. No checksum covers it.
+    fn misplacement(&self, raw: &RawBatch<'_>) -> Option<Offset> {
+        let header = raw.batch().ok()?.header;
+        let first = self.target.segment().filter(|_| raw.position == 0);
+        let expected =
+            self.order.last_of_batch.map(Offset::next).or(first).filter(|it| *it != header.base_offset)?;
+        let next = raw.next_base_offset.or_else(|| self.coverage.expected_end(self.target))?;
+        (next - expected == header.next_offset() - header.base_offset).then_some(expected)
+    }
+
+    /// Shows the batch as it is, except in restore mode, where it counts as corrupt. Its offsets are not missing.
+    fn misplaced(
+        &mut self,
+        raw: &RawBatch<'_>,
+        expected: Offset,
+        scratch: &mut Scratch,
+    ) -> Result<(), DumpError> {
+        let Ok(batch) = raw.batch() else { return Ok(()) };
+        let (position, base) = (raw.position, batch.header.base_offset);
+        let header = BatchHeader { base_offset: expected, ..batch.header };
+        self.damage(format_args!(
+            "position {position}: its base offset is {base}, but the batches around it leave offsets {expected} to {}",
+            header.last_offset()
+        ));
+        self.check_offsets(position, &BatchRef { header, ..batch });
+        if self.omit(Omission::Corrupt, header.record_count.unsigned_abs().into()) {
+            return Ok(());
         }
-        Ok(())
+        let shown = self.show(&BatchLine { position, batch, is_valid: true }, false, scratch)?;
+        shown.or_else(|error| self.skip_entry(raw, &error))
+    }
+
+    fn skip_entry(&mut self, raw: &RawBatch<'_>, error: &BatchError) -> Result<(), DumpError> {
+        let position = raw.position;
+        self.skip(position..position + raw.bytes.len() as u64, &format_args!("position {position}: {error}"))
     }
 
     fn batch(
@@ -155,8 +189,17 @@ impl Log<'_, '_> {
         line: &BatchLine<'_>,
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
+        let is_repeated = line.is_valid && self.check_offsets(line.position, &line.batch);
+        self.show(line, is_repeated, scratch)
+    }
+
+    fn show(
+        &mut self,
+        line: &BatchLine<'_>,
+        is_repeated: bool,
+        scratch: &mut Scratch,
+    ) -> Result<Result<(), BatchError>, DumpError> {
         let BatchLine { position, batch, is_valid } = *line;
-        let is_repeated = is_valid && self.check_offsets(position, &batch);
         let is_wanted = self.dump.range.may_touch(&batch.header);
         if is_wanted {
             self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;

@@ -125,14 +125,25 @@ impl Coverage {
 
     /// Reports a segment that is from another log, or may be.
     pub(super) fn foreign_segment(&self, target: &Target) -> Option<Damage> {
+        let (log, segments, slot) = self.log_of(target)?;
+        log.foreign_segment(segments, slot).ok()?
+    }
+
+    /// The offset at which a segment should end: the next one's base offset, or the end of a log that was shut down.
+    pub(super) fn expected_end(&self, target: &Target) -> Option<Offset> {
+        let (log, segments, slot) = self.log_of(target)?;
+        segments.get(slot + 1).map(|next| next.base).or_else(|| log.clean_end())
+    }
+
+    /// The log of a segment that has its original name, the log's segments, and its slot among them.
+    fn log_of(&self, target: &Target) -> Option<(&LogReader, &[SegmentFile], usize)> {
         let (folder, base) = self.partition_dir_of(target)?;
         let (log, segments) = folder.log.get_or_init(|| {
             let log = log_in(&self.disk, target.folder());
             let segments = log.segments().unwrap_or_default();
             (log, segments)
         });
-        let slot = segments.binary_search_by_key(&base, |segment| segment.base).ok()?;
-        log.foreign_segment(segments, slot).ok()?
+        Some((log, segments, segments.binary_search_by_key(&base, |segment| segment.base).ok()?))
     }
 
     /// Tells whether a gap after the segment is a loss. Of a renamed file, only the topic's policy is known.

@@ -8,6 +8,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::queries::{EARLIEST, LATEST};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
@@ -118,15 +119,27 @@ impl Reader<'_> {
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
-        if !self.source.is_committed_only() {
-            return self.runtime.block_on(self.source.spans(partitions, range));
-        }
         // Looked up first, so that records written in the meantime do not appear to be withheld.
-        let ends = self.runtime.block_on(self.source.high_watermarks(&partitions))?;
+        let ends = match &self.source {
+            source if source.is_committed_only() => {
+                self.runtime.block_on(source.high_watermarks(&partitions))?
+            }
+            _ => BTreeMap::new(),
+        };
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
         for span in spans.iter().filter(|span| span.end.is_none_or(|end| span.latest < end)) {
-            if ends.get(&span.partition).copied().flatten().is_some_and(|end| span.latest < end) {
+            let is_blocked =
+                ends.get(&span.partition).copied().flatten().is_some_and(|end| span.latest < end);
+            if is_blocked {
                 self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
+            }
+            // A read checks the ends of a log only if it reaches them.
+            let Source::Directory { directory, .. } = &self.source else { continue };
+            if span.local_start == span.latest {
+                directory.report_damage_at(&span.partition, EARLIEST);
+            }
+            if is_blocked || span.start == span.latest {
+                directory.report_damage_at(&span.partition, LATEST);
             }
         }
         Ok(spans)

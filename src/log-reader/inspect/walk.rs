@@ -17,6 +17,8 @@ const LENGTH_MIN: i32 = 14;
 pub struct RawBatch<'a> {
     pub position: u64,
     pub bytes: &'a [u8],
+    /// The base offset of the entry after it in the file, if there is one.
+    pub next_base_offset: Option<Offset>,
 }
 
 impl<'a> RawBatch<'a> {
@@ -149,8 +151,12 @@ impl<'a> LogWalk<'a> {
 
     fn entry(&mut self, position: u64, end: u64, is_intact: bool) -> io::Result<Option<Step<'_>>> {
         self.scanner.jump(end);
-        match self.scanner.bytes_at(position..end) {
-            Ok(bytes) => Ok(Some(Step::Entry { raw: RawBatch { position, bytes }, is_intact })),
+        match self.scanner.bytes_at(position..self.scanner.end().min(end + FRAME_SIZE as u64)) {
+            Ok(bytes) => {
+                let (bytes, after) = bytes.split_at((end - position) as usize);
+                let next_base_offset = BatchFrame::parse(after).ok().map(|frame| frame.base_offset);
+                Ok(Some(Step::Entry { raw: RawBatch { position, bytes, next_base_offset }, is_intact }))
+            }
             // The file was truncated concurrently.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(None),
             Err(error) => Err(error),

@@ -176,7 +176,7 @@ impl LogReader {
     }
 
     /// The log end offset at the clean shutdown, if there was one.
-    fn clean_end(&self) -> Option<Offset> {
+    pub fn clean_end(&self) -> Option<Offset> {
         let (directory, partition) = self.log_dir.as_ref()?;
         directory.is_clean().ok()?.then(|| directory.current_recovery_point(partition)).flatten()
     }

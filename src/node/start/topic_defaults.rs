@@ -22,6 +22,8 @@ struct Defaults<'a> {
     validated: &'a Validated,
     /// Its topics come from Apache Kafka or a backup, and were created under a `server.properties` that is not here.
     is_foreign: bool,
+    /// The topics of a backup have the source's defaults for retention and compaction as settings of their own.
+    is_backup: bool,
 }
 
 /// Returns the configuration to run with. Must precede the node's registration, which hides what ran here last.
@@ -36,8 +38,13 @@ pub(super) fn apply(
     let directory = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let is_backup = directories.all().iter().any(|it| it.is_backup());
     let is_foreign = is_backup || validated.found.is_adopted(validated.node_id);
-    let defaults =
-        Defaults { disk: &*directory.context().disk, dir: directory.path(), validated, is_foreign };
+    let defaults = Defaults {
+        disk: &*directory.context().disk,
+        dir: directory.path(),
+        validated,
+        is_foreign,
+        is_backup,
+    };
     let path = defaults.path();
     let stored = read_small(defaults.disk, &path).map_err(|source| StorageError::Io {
         action: "read",
@@ -55,7 +62,7 @@ pub(super) fn apply(
     if !is_backup || stored.is_some() {
         defaults.store(&known, stored.as_deref())?;
     }
-    if !is_backup && !known.is_complete {
+    if !known.is_complete {
         defaults.warn_of_unknown(&config);
     }
     Ok(config)
@@ -88,6 +95,7 @@ impl Defaults<'_> {
             }),
             None => RecordedDefaults {
                 has_builtin_retention: !self.is_foreign && !self.may_be_of_commands(),
+                is_complete: self.is_backup && stored.is_none(),
                 ..Default::default()
             },
         }
@@ -109,7 +117,7 @@ impl Defaults<'_> {
             } else {
                 known.has_builtin_retention
             },
-            is_complete: !self.is_foreign || config.has_file(),
+            is_complete: !self.is_foreign || self.is_backup || config.has_file(),
         }
     }
 

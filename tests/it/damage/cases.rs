@@ -142,6 +142,11 @@ fn a_transaction_whose_marker_is_lost_is_left_out_and_named() {
     let bytes = fs::read(&path).unwrap();
     let before_marker = klamm_record::batches(&bytes).take(4).map(|batch| batch.unwrap().bytes.len()).sum();
     fs::write(&path, &bytes[..before_marker]).unwrap();
+    // The transaction index proves that it was aborted.
+    let read = on(dir.path(), "consume t -e", "");
+    assert_eq!((read.code, read.out), (Some(3), committed((START..26).chain(40..80))));
+    assert!(!read.err.contains("transaction"), "{}", read.err);
+    fs::remove_file(path.with_extension("txnindex")).unwrap();
     let read = on(dir.path(), "consume t -e", "");
     assert_eq!((read.code, read.out), (Some(3), committed((START..26).chain(40..80))));
     assert!(

@@ -120,7 +120,8 @@ fn stable(value: Value) -> Value {
 pub fn serve(dirs: &[&Path]) -> Said {
     let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let dirs = dirs.iter().flat_map(|dir| ["-d".to_owned(), dir.display().to_string()]);
-    let mut broker = spawn(words("serve --listen 127.0.0.1:0").into_iter().chain(dirs), "");
+    let mut broker =
+        spawn(words("serve --listen 127.0.0.1:0 --set log.retention.ms=-1").into_iter().chain(dirs), "");
     let mut ready = String::new();
     BufReader::new(broker.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
     let Some(address) = ready.split_whitespace().find_map(|word| word.strip_prefix("listener=")) else {

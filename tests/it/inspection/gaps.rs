@@ -98,6 +98,42 @@ fn a_copied_partition_has_the_gaps_of_its_cleaner_but_no_others() {
     }
 }
 
+#[test]
+fn readers_that_start_at_the_end_report_a_lost_end() {
+    for transactional in [&[][..], &["--transactional-id", "x"]] {
+        let desk = Desk::with_topic(&[]);
+        desk.save("input", "k:v\n");
+        desk.klamm(&[&["produce", "t", "input", "-K", ":", "-p", "0", "-d", "d"], transactional].concat())
+            .well();
+        // The only record, or its marker.
+        let logs = fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path());
+        let last = logs.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
+        fs::write(last, "").unwrap();
+        for line in
+            [&["tail", "t", "-e"][..], &["consume", "t", "-e", "--tail", "3"], &["get", "t", "k", "-A"]]
+        {
+            let said = desk.klamm(&[line, &["-d", "d"]].concat());
+            assert!(said.failed(3).contains("missing"), "{line:?} {transactional:?}");
+        }
+    }
+}
+
+#[test]
+fn a_damaged_base_offset_costs_its_batch_and_no_other_offsets() {
+    for base in [0, 2] {
+        let desk = Desk::with_topic(&[]);
+        desk.produce("0", "a", 2);
+        desk.produce("0", "b", 2);
+        let path = desk.path(&segment("d/t-0", base));
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[7] = 33;
+        fs::write(path, bytes).unwrap();
+        let [_, rescued, _, dumped, _] = desk.read_all();
+        assert_eq!((dumped.code, &dumped.out), (Some(3), &rescued.out), "{dumped:?}");
+        assert!(!dumped.err.contains("missing") && dumped.out.lines().count() == 2, "{dumped:?}");
+    }
+}
+
 /// Partition 0 has the segments 0, 3 and 6, and partition 1 has segments of these sizes.
 fn two_partitions(counts: [usize; 3]) -> Desk {
     let desk = Desk::with_topic(&[]);
