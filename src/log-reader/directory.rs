@@ -10,35 +10,9 @@ use klamm_storage::checkpoint::{
     RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::{Disk, DiskSpace, read_small};
+use klamm_storage::gaps::State;
 use klamm_storage::{PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
-
-/// The state of a log directory.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
-    /// The last broker shut down cleanly, so everything must be consistent.
-    Clean,
-    /// There is no clean shutdown file; the next startup recovers the logs.
-    Unclean,
-    /// A broker holds the lock, so files may change while they are read.
-    Running,
-    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
-    /// normal.
-    Copy,
-}
-
-impl State {
-    /// The name in the summary.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Clean => "clean",
-            Self::Unclean => "not marked clean",
-            Self::Running => "in use",
-            Self::Copy => "a copy",
-        }
-    }
-}
 
 /// The current state of a log directory.
 pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {

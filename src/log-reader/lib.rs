@@ -5,18 +5,18 @@
 //!
 //! [`DirectoryReader`] is a log directory. [`LogReader`] is one log, whose files come from a [`SegmentSource`]. Every
 //! reader finds batches with [`klamm_storage::scan`], decides transactions with [`TransactionOutcomes`], and asks
-//! [`GapDetector`] whether a gap is a loss. The first two are defined in `storage`, because recovery uses them too.
+//! [`GapDetector`] whether a gap is a loss. These three are defined in `storage`, because recovery and fetches use
+//! them too.
 
 mod directory;
-mod gaps;
 pub mod inspect;
 mod log;
 mod lone_segments;
 mod preallocation;
 pub mod verify;
 
-pub use directory::{DirectoryReader, State, state_of};
-pub use gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict};
+pub use directory::{DirectoryReader, state_of};
+pub use klamm_storage::gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict, State};
 pub use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 pub use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
 pub use log::{LogCursor, LogReader, LogTransactions, OpenTransactions, ReadAhead};

@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 
 use klamm_types::Offset;
 
-use super::disk::{Access, Disk};
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamageKind {
     /// No file has the records.
@@ -83,13 +81,6 @@ impl fmt::Display for Damage {
             ),
         }
     }
-}
-
-/// Whether the time index at `path` shows that its segment had records. Preallocated space is zeros.
-pub(crate) fn has_entries(disk: &dyn Disk, path: &Path) -> bool {
-    let mut timestamp = [0; 8];
-    let read = disk.open(path, Access::Read).and_then(|file| file.read_at(&mut timestamp, 0));
-    read.is_ok() && i64::from_be_bytes(timestamp) > 0
 }
 
 /// `offset 7 is`, `offsets 7 to 9 are`.

@@ -19,6 +19,7 @@ mod directory;
 pub mod disk;
 mod error;
 pub mod fillers;
+pub mod gaps;
 mod guard;
 mod index_file;
 pub mod kept;

@@ -85,6 +85,7 @@ fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
         ("consume tiered -e -o @2020-01-01", 1),
         ("tail tiered -e", 1),
         ("get tiered key", 1),
+        ("dump-segment tiered -f %s", 0),
         ("offsets get tiered", 0),
         ("topics describe tiered", 0),
     ] {

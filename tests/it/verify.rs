@@ -167,6 +167,8 @@ enum Nothing {
     SameTime,
     /// `quorum-state`: the epoch, if it is later than the log's.
     LaterEpoch,
+    /// `topic-defaults.properties`: a copy of the configuration, which is not in the directory to compare it with.
+    Configuration,
 }
 
 /// Why nothing can be said about a change at `place`.
@@ -195,6 +197,7 @@ fn says_nothing(root: &Path, file: &Path, place: usize, sound: &[u8]) -> Option<
             let is_number = (last_line..=last_line + epoch.len()).contains(&place);
             (is_number && start == end_of(root, folder)?).then_some(Nothing::UnusedEpoch)
         }
+        "topic-defaults.properties" => Some(Nothing::Configuration),
         "cleaner-offset-checkpoint" => {
             let words: Vec<&str> = line.split(' ').collect();
             let offset_at = line_start + line.rfind(' ')?;

@@ -110,6 +110,13 @@ impl Directory {
                 }
             }
             for folder in here.into_iter().filter(|folder| is_wanted(folder.partition.partition)) {
+                if known.is_some_and(|known| !known.partitions.contains_key(&folder.partition.partition)) {
+                    let text = format!(
+                        "{}: the metadata log has no such partition; it may be a copy",
+                        folder.path.display()
+                    );
+                    Finding::new(Severity::Warning, text).report();
+                }
                 let log = log_of_folder(whole.as_ref(), &folder.path, &folder.partition);
                 if let Err(error) = salvage.add(folder.partition.clone(), log) {
                     Finding::new(Severity::Damage, in_one_line(&error)).report();

@@ -269,7 +269,7 @@ impl Check<'_> {
         let is_settled = self.folder.is_whole() && self.state() != State::Running;
         let log = log_in(self.disk, self.path);
         if self.folder.is_whole() {
-            missing.extend(self.ends(&log));
+            missing.extend(self.ends(&log, &mut findings));
         }
         for (severity, location, offsets) in missing {
             let (first, last) = (offsets.start, offsets.end + -1);
@@ -354,13 +354,21 @@ impl Check<'_> {
         listed.max(log.leader_epochs().ok().and_then(|epochs| Some(epochs.first()?.1))).unwrap_or_default()
     }
 
-    /// The offsets missing before the first segment and after the last.
-    fn ends(&self, log: &LogReader) -> Vec<(Severity, String, Range<Offset>)> {
+    /// The offsets missing before the first segment and after the last. Adds a finding for those in remote storage.
+    fn ends(&self, log: &LogReader, findings: &mut Vec<Finding>) -> Vec<(Severity, String, Range<Offset>)> {
         let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
-        let is_local = |_: &Damage| {
-            directory.known().and_then(|known| known.topic(partition)).is_some_and(|it| !it.is_tiered)
-        };
-        let at_start = log.damage_at_start().ok().flatten().filter(is_local);
+        let mut at_start = log.damage_at_start().ok().flatten();
+        let topic = at_start.as_ref().and_then(|_| directory.known()?.topic(partition));
+        if let Some(remote) = at_start.take_if(|_| topic.is_none_or(|topic| topic.is_tiered))
+            && topic.is_some()
+            && !self.clipped(remote.offsets.clone()).is_empty()
+        {
+            let (path, first) = (self.path.display(), remote.offsets.end);
+            let what = format!(
+                "{path}: records before offset {first} are in remote storage, which klamm does not read"
+            );
+            findings.push((Severity::Note, what));
+        }
         let found = at_start.into_iter().chain(log.damage_at_end().ok().flatten());
         let mut missing = Vec::new();
         for damage in found.filter(|damage| damage.kind == DamageKind::Missing) {

@@ -15,7 +15,7 @@ use klamm_types::Offset;
 
 use super::LogReader;
 use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
-use crate::gaps::{CleanupPolicy, GapCause, GapVerdict};
+use klamm_storage::gaps::{CleanupPolicy, GapCause, GapVerdict};
 
 /// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]
@@ -223,7 +223,10 @@ impl LogCursor {
             current.base_offset_at(batch.end()).map_err(|error| self.log.read_error(base, error))?;
         let mut is_misplaced = successor.is_some_and(|next| self.next < next && next <= batch.last_offset);
         if successor.is_none() || batch.position == 0 {
-            let overlaps = self.following(base)?.is_some_and(|next| next.base <= batch.last_offset);
+            let overlaps = match self.following(base)? {
+                Some(next) => next.base <= batch.last_offset,
+                None => successor.is_none() && self.log.clean_end() == Some(self.next + count_of(batch)),
+            };
             is_misplaced |= overlaps && !self.log.is_being_cleaned()?;
         }
         if is_misplaced {
@@ -296,7 +299,7 @@ impl LogCursor {
         self.next = self.next.max(lost.end);
         match (intact, following) {
             (Some(ScannedBatch { position, .. }), _) => {
-                self.at = Some(SegmentPosition { base, file, position, floor })
+                self.at = Some(SegmentPosition { base, file, position, floor });
             }
             (None, Some(following)) => self.enter(following)?,
             (None, None) => self.at = None,
@@ -308,4 +311,8 @@ impl LogCursor {
     fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {
         self.log.damage(kind, offsets, why).in_file(self.log.source.path(at.0, Suffix::Log)).at(at.1)
     }
+}
+
+fn count_of(batch: &ScannedBatch) -> i64 {
+    batch.last_offset - batch.base_offset + 1
 }

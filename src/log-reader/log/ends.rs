@@ -21,8 +21,8 @@ use klamm_types::{LeaderEpoch, Offset, plural};
 
 use super::LogReader;
 use crate::directory::DirectoryReader;
-use crate::gaps::{has_time_entries, missing_at_start};
 use crate::preallocation::{TAIL_SEARCH_BYTES, is_preallocated};
+use klamm_storage::gaps::{has_time_entries, missing_at_start};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SegmentEnd {
@@ -35,11 +35,20 @@ pub(super) struct SegmentEnd {
     pub(super) is_misnamed: bool,
     /// The leader epoch of the last complete batch.
     pub(super) last_epoch: Option<LeaderEpoch>,
+    /// Where the segment would end if its last batch began where the previous one ended.
+    pub(super) contiguous_next: Offset,
 }
 
 impl SegmentEnd {
     pub(super) fn of_empty(segment: SegmentFile) -> Self {
-        Self { segment, next: segment.base, torn: None, is_misnamed: false, last_epoch: None }
+        Self {
+            segment,
+            next: segment.base,
+            torn: None,
+            is_misnamed: false,
+            last_epoch: None,
+            contiguous_next: segment.base,
+        }
     }
 }
 
@@ -235,7 +244,14 @@ impl LogReader {
     ) -> Result<Option<SegmentEnd>, StorageError> {
         let mut found: Option<SegmentEnd> = None;
         for segment in self.segments()?.into_iter().rev() {
-            let end = segment_end(segment)?;
+            let mut end = segment_end(segment)?;
+            // No checksum covers a base offset, and no batch follows that would confirm the last one.
+            if end.contiguous_next != end.next
+                && end.torn.is_none()
+                && self.clean_end() == Some(end.contiguous_next)
+            {
+                end.next = end.contiguous_next;
+            }
             let is_misnamed = end.is_misnamed;
             found = found.filter(|found| found.next > end.next).or(Some(end));
             if !is_misnamed {
@@ -258,6 +274,7 @@ impl LogReader {
                 Ok(None) => return Ok(end),
                 Ok(Some(batch)) => {
                     end.is_misnamed |= batch.position == 0 && batch.base_offset < segment.base;
+                    end.contiguous_next = end.next + (batch.last_offset - batch.base_offset) + 1;
                     end.next = batch.last_offset.next();
                     end.last_epoch = batch.header.map(|header| header.leader_epoch);
                 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_storage::gaps::shows_compaction;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::{self, SnapshotEntry};
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
@@ -54,8 +55,21 @@ impl LogReader {
         if overlaps_next || (slot > 0 && self.segment_end(segments[slot - 1])?.next > segment.base) {
             return Ok(true);
         }
+        // The cached recovery point saves reading the checkpoint again for each partition.
+        let synced_end = self.log_dir.as_ref().and_then(|(directory, id)| directory.recovery_point(id));
+        if synced_end.is_some_and(|synced| synced < end.next) && self.clean_end().is_some() {
+            return Ok(true);
+        }
         let epochs = self.first_read_epochs.get_or_init(|| self.leader_epochs().unwrap_or_default());
         if end.last_epoch.is_some_and(|epoch| contradicts_epochs(epochs, epoch, end.next + -1)) {
+            return Ok(true);
+        }
+        // Brokers write a snapshot at the end of each segment.
+        if let Some(entry) = self.snapshot_at(end.next).get(&(end.next + -1))
+            && self
+                .header_at(&segment, entry.last_offset)?
+                .is_some_and(|batch| !is_last_batch_of(entry, &batch))
+        {
             return Ok(true);
         }
         let Ok(Some(entry)) = self.last_time_entry(&segment, |_| true) else { return Ok(false) };
@@ -108,7 +122,8 @@ impl LogReader {
         let Some(file) = self.source.open(segment.base, Suffix::Log)? else { return Ok(found) };
         let epochs = self.leader_epochs().unwrap_or_default();
         let time_entry = self.last_time_entry(segment, |_| true).ok().flatten();
-        let snapshot = self.snapshot_after(segment.base);
+        let after = self.files(Suffix::Snapshot)?.range(segment.base.next()..).next().copied();
+        let snapshot = after.map(|offset| self.snapshot_at(offset)).unwrap_or_default();
         let mut scanner = Scanner::reading(&*file, 0, segment.bytes, SCAN_WINDOW);
         let (mut next, mut largest_ms) = (segment.base, i64::MIN);
         loop {
@@ -135,12 +150,10 @@ impl LogReader {
         }
     }
 
-    /// The entries of the first producer snapshot after `base`, by the last offset of each producer.
-    fn snapshot_after(&self, base: Offset) -> BTreeMap<Offset, SnapshotEntry> {
-        let read = || {
-            let offset = *self.files(Suffix::Snapshot).ok()?.range(base.next()..).next()?;
-            producer_snapshot::parse(&self.source.read(&file_name(offset, Suffix::Snapshot)).ok()??).ok()
-        };
+    /// The entries of a producer snapshot, by the last offset of each producer. None if it is missing or corrupt.
+    fn snapshot_at(&self, offset: Offset) -> BTreeMap<Offset, SnapshotEntry> {
+        let read =
+            || producer_snapshot::parse(&self.source.read(&file_name(offset, Suffix::Snapshot)).ok()??).ok();
         read().into_iter().flatten().map(|entry| (entry.last_offset, entry)).collect()
     }
 
@@ -192,11 +205,12 @@ fn contradicts_epochs(listed: &[(LeaderEpoch, Offset)], epoch: LeaderEpoch, offs
 
 fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
     batch.header.is_some_and(|header| {
-        // A marker replaces the timestamp.
-        let has_marker = entry.coordinator_epoch >= 0;
+        // A marker replaces the entry's timestamp, and the cleaner may lower the batch's.
+        let may_differ =
+            entry.coordinator_epoch >= 0 || header.is_transactional() || shows_compaction(&header);
         header.producer_id == entry.producer_id
             && batch.last_offset == entry.last_offset
             && header.last_sequence() == entry.last_sequence
-            && (has_marker || header.is_transactional() || batch.max_timestamp_ms == entry.timestamp_ms)
+            && (may_differ || batch.max_timestamp_ms == entry.timestamp_ms)
     })
 }

@@ -30,7 +30,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 
 use crate::directory::{DirectoryReader, parse_file};
-use crate::gaps::{self, CleanupPolicy, CompactionState, GapDetector, GapVerdict};
+use klamm_storage::gaps::{self, CleanupPolicy, CompactionState, GapDetector, GapVerdict};
 
 /// One partition's log. Each call sees the current state of its files.
 #[derive(Debug, Clone)]

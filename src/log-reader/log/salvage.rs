@@ -15,8 +15,8 @@ use klamm_types::{Offset, TopicPartition};
 use super::LogReader;
 use super::ends::SegmentEnd;
 use crate::directory::DirectoryReader;
-use crate::gaps::GapVerdict;
 use crate::inspect::{LogWalk, Step};
+use klamm_storage::gaps::GapVerdict;
 
 impl LogReader {
     /// Reads a log without the checkpoints of a log directory. Unlike [`LogReader::new`], it reports gaps and an
@@ -76,7 +76,9 @@ fn check_to_end(file: &Arc<dyn ReadFile>, end: &mut SegmentEnd) -> io::Result<()
                 end.is_misnamed |= raw.position == 0 && (Offset::ZERO..floor).contains(&base);
                 if base >= floor || end.is_misnamed {
                     floor = if base > end.next { end.next } else { last.next() };
-                    (end.next, end.torn) = (last.next(), None);
+                    end.contiguous_next = end.next + (last - base) + 1;
+                    end.next = last.next();
+                    end.torn = None;
                     continue;
                 }
                 (raw.position, format!("its base offset {base} is out of order"))
@@ -92,7 +94,10 @@ fn check_to_end(file: &Arc<dyn ReadFile>, end: &mut SegmentEnd) -> io::Result<()
                 && header.record_count - 1 == header.last_offset_delta
         };
         match BatchHeader::parse(&bytes[..filled]).ok().filter(fits) {
-            Some(header) if end.torn.is_none() => end.next = header.next_offset(),
+            Some(header) if end.torn.is_none() => {
+                end.next = header.next_offset();
+                end.contiguous_next = end.next;
+            }
             _ => _ = end.torn.get_or_insert((position, why)),
         }
     }

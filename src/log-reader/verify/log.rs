@@ -23,9 +23,9 @@ use super::merge::Merger;
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
 use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
-use crate::gaps::{has_time_entries, missing_at_start};
 use crate::inspect::Content;
 use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
+use klamm_storage::gaps::{has_time_entries, missing_at_start};
 
 /// Larger segments are split into units of this size, so that several cores can read one segment.
 const UNIT_BYTES: u64 = 8 << 20;

@@ -188,13 +188,13 @@ impl Cleaner {
         let rules = CompactionRules::from(&*partition.config());
         let now_ms = self.core.clock.now_ms();
         let secret = random::bytes();
-        let begun = partition.with_log(-1, |log| Ok(Cleaning::begin(log, &rules, &limits, secret, now_ms)?));
-        match begun {
+        let begun = partition.with_log(-1, |log| Ok(Cleaning::begin(log, &rules, &limits, secret, now_ms)));
+        match begun.inspect_err(|error| self.core.note_failure(&partition, error)).ok()? {
             // Check after starting: a move that starts later aborts the round. Nothing has been written yet.
             Ok(_) if partition.is_moving() => None,
             Ok(cleaning) => cleaning.map(|cleaning| Job { partition, cleaning }),
             Err(error) => {
-                self.core.note_failure(&partition, &error);
+                self.note_failed_round(&partition, &error.into());
                 None
             }
         }
@@ -258,8 +258,11 @@ impl Cleaner {
     }
 
     fn give_up(&self, job: &mut Job, why: &CleanError) {
-        let partition = &job.partition;
-        partition.with_log_exclusive(|log| job.cleaning.abandon(log));
+        job.partition.with_log_exclusive(|log| job.cleaning.abandon(log));
+        self.note_failed_round(&job.partition, why);
+    }
+
+    fn note_failed_round(&self, partition: &Partition, why: &CleanError) {
         match why {
             CleanError::Aborted => debug!(partition = %partition.id(), "cleaning aborted"),
             CleanError::Storage(StorageError::Offline(_)) => self.core.failures.check(),

@@ -68,6 +68,9 @@ struct Cursor {
 #[derive(Debug, Clone, Copy)]
 enum Phase {
     BuildOffsetMap(Cursor),
+    /// Compare the transaction indexes with the markers from this offset to the end of its segment, then continue with
+    /// the offset map. A lost index would make aborted records replace committed ones.
+    ConfirmAborts(Offset, Cursor),
     /// Create a `.cleaned` segment with this base offset, then continue copying.
     Open(Offset, Cursor),
     Copy(Cursor),
@@ -93,6 +96,8 @@ pub struct Cleaning {
     segment_bytes: u64,
     segments: Vec<SourceSegment>,
     aborted: Vec<AbortedTransaction>,
+    /// The offsets for which `aborted` has not been compared with the markers.
+    unconfirmed: Range<Offset>,
     map: OffsetMap,
     filter: Filter,
     txn_metadata: CleanedTransactionMetadata,
@@ -140,6 +145,7 @@ impl Cleaning {
             filter: Filter::new(now_ms, rules.delete_retention_ms, upper, source.last_records),
             txn_metadata: CleanedTransactionMetadata::new(&source.aborted, first_dirty),
             aborted: source.aborted,
+            unconfirmed: Offset::ZERO..source.aborts_unconfirmed_to,
             source: None,
             window: vec![0; buffer_bytes],
             conversion: Conversion::default(),
@@ -171,7 +177,9 @@ impl Cleaning {
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
             Phase::Copy(at) => self.clean_segment(at),
-            Phase::Open(..) | Phase::Swap | Phase::Finish => return Ok(Progress::NeedsLog),
+            Phase::ConfirmAborts(..) | Phase::Open(..) | Phase::Swap | Phase::Finish => {
+                return Ok(Progress::NeedsLog);
+            }
         };
         match done {
             // Files disappear when their log is deleted, which is not an I/O error.
@@ -188,6 +196,11 @@ impl Cleaning {
         }
         match self.phase {
             Phase::BuildOffsetMap(_) | Phase::Copy(_) => {}
+            Phase::ConfirmAborts(from, at) => {
+                let end = self.segments[at.slot].end;
+                self.unconfirmed.start = log.compare_aborts(from, end)?.max(end);
+                self.phase = Phase::BuildOffsetMap(at);
+            }
             Phase::Open(base, at) => {
                 let may_abort = !self.aborted.is_empty();
                 let (segment, transactions) = log.create_cleaned(base, may_abort, self.now_ms)?;
@@ -227,6 +240,12 @@ impl Cleaning {
         while position - at.position < self.buffer_bytes as u64 && !is_full {
             let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? else { break };
             if scanned.last_offset >= from {
+                let is_transactional = scanned.header.is_some_and(|header| header.is_transactional());
+                if is_transactional && self.unconfirmed.contains(&scanned.base_offset) {
+                    self.done.indexed_bytes += position - at.position;
+                    self.phase = Phase::ConfirmAborts(scanned.base_offset, Cursor { position, ..at });
+                    return Ok(position - at.position);
+                }
                 let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
                 let indexed = self.conversion.batch(segment.base, &scanned, bytes).and_then(|batch| {
                     self.filter.build_offset_map(&batch, from, &mut self.txn_metadata, &mut self.map)

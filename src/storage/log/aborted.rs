@@ -22,7 +22,7 @@ use crate::error::StorageError;
 use crate::fillers::MARKER_BYTES;
 use crate::log_files::Suffix;
 use crate::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes};
-use crate::recovery::{GapRules, visit_batches};
+use crate::recovery::{is_loss, visit_batches};
 use crate::scan::{ScannedBatch, Scanner};
 use crate::source::PartitionFiles;
 use crate::transaction_index::AbortedTransaction;
@@ -218,6 +218,19 @@ impl Log {
         if from >= to || !(self.has_transactions_at(from)? || self.is_before_loss(from)?) {
             return Ok(());
         }
+        let confirmed_to = self.compare_aborts(from, to)?;
+        self.aborts.confirmed.set((begin, confirmed_to));
+        Ok(())
+    }
+
+    /// The offset below which the transaction indexes were written by an earlier process, and may have been lost since.
+    pub(super) fn aborts_unconfirmed_to(&self) -> Offset {
+        self.aborts.opened_at
+    }
+
+    /// Checks the transaction indexes against the markers of the transactions in `from..to`. Returns the offset below
+    /// which they agree.
+    pub(crate) fn compare_aborts(&self, from: Offset, to: Offset) -> Result<Offset, StorageError> {
         let (ended, confirmed_to) = self.transactions_from(from, to)?;
         let mut indexed: HashMap<ProducerId, Vec<AbortedTransaction>> = HashMap::new();
         let last = ended.iter().map(|one| one.offset.next()).max().unwrap_or(from);
@@ -231,8 +244,7 @@ impl Log {
                 return Err(self.contradiction(transaction).into());
             }
         }
-        self.aborts.confirmed.set((begin, confirmed_to));
-        Ok(())
+        Ok(confirmed_to)
     }
 
     /// Whether a known producer has written a marker, or the batch at `offset` is transactional.
@@ -312,9 +324,9 @@ impl Log {
     }
 
     /// Whether segments are missing in this gap between two others.
-    fn is_lost(&self, gap: &Range<Offset>) -> bool {
+    pub(super) fn is_lost(&self, gap: &Range<Offset>) -> bool {
         let mut orphans = self.losses.iter().flat_map(|losses| &losses.orphans);
-        GapRules::new(&self.options, self.cleaner_point).is_loss(gap)
+        is_loss(&self.location, &self.options, self.cleaner_point, gap)
             || orphans.any(|base| gap.contains(base))
     }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::{CopyMode, Log};
+use crate::damage::{Damage, DamageKind};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
@@ -68,6 +69,8 @@ pub(crate) struct CleaningSource {
     pub(crate) location: LogLocation,
     pub(crate) segments: Vec<SourceSegment>,
     pub(crate) aborted: Vec<AbortedTransaction>,
+    /// Below this offset, `aborted` must be compared with the markers before it is relied on.
+    pub(crate) aborts_unconfirmed_to: Offset,
     pub(crate) last_records: BTreeMap<ProducerId, LastRecord>,
     /// Set when a change to the log invalidates the round.
     pub(crate) abort: Arc<AtomicBool>,
@@ -166,6 +169,29 @@ impl Log {
         Ok(false)
     }
 
+    /// Fails if segments are missing among the first `count`. The cleaner would join the segments around the loss, which
+    /// hides it, and lets a later marker decide a transaction that was open there.
+    fn require_no_loss(&self, count: usize) -> Result<(), StorageError> {
+        let has_orphans = self.losses.as_ref().is_some_and(|losses| !losses.orphans.is_empty());
+        let checked_from =
+            self.cleaner_point.filter(|_| !has_orphans).unwrap_or_default().max(self.log_start_offset);
+        for pair in self.segments.windows(2).take(count).filter(|pair| pair[1].base > checked_from) {
+            let last = pair[0].last_batch(&self.location)?;
+            // The cleaner reports a segment that ends with invalid bytes when it reads them.
+            let Some(end) =
+                last.map(|it| it.last_offset.next()).or((pair[0].size == 0).then_some(pair[0].base))
+            else {
+                continue;
+            };
+            let gap = end..pair[1].base;
+            if self.is_lost(&gap) {
+                let why = "a segment is missing or truncated";
+                return Err(Damage::new(DamageKind::Missing, &self.location.dir, gap, why).into());
+            }
+        }
+        Ok(())
+    }
+
     /// Claims the log for a round that ends at the segment boundary `upper`. Returns `None` if another round is in
     /// progress, or no segment is below `upper`.
     pub(crate) fn begin_cleaning(&mut self, upper: Offset) -> Result<Option<CleaningSource>, StorageError> {
@@ -187,17 +213,14 @@ impl Log {
             (!is_after_range).then_some((producer.producer_id, last))
         });
         let first = self.first_segment_base_offset();
-        // The cleaner would join the segments around a loss, and with them a transaction and a later one's marker.
-        let aborted = if self.losses.is_some() {
-            self.aborted_transactions(first, upper)?
-        } else {
-            self.known_aborts(first, upper)?
-        };
+        self.require_no_loss(count)?;
+        let aborted = self.known_aborts(first, upper)?;
         let abort = Arc::new(AtomicBool::new(false));
         let source = CleaningSource {
             location: self.location.clone(),
             segments: segments.collect(),
             aborted,
+            aborts_unconfirmed_to: self.aborts_unconfirmed_to(),
             last_records: last_records.collect(),
             abort: Arc::clone(&abort),
         };

@@ -8,14 +8,15 @@ use std::path::Path;
 use klamm_types::Offset;
 
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
-use crate::damage::has_entries;
 use crate::disk::Access;
 use crate::error::StorageError;
+use crate::gaps::has_time_entries;
 use crate::kept::rename_to_kept;
 use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, parse_file_name};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
+use crate::source::PartitionFiles;
 
 /// The base offsets of a partition's files, by kind.
 #[derive(Default)]
@@ -102,7 +103,7 @@ fn lost_last(location: &LogLocation, files: &Files) -> Result<Option<Offset>, St
     let is_lost = match stat {
         Some(stat) if stat.len > 0 => false,
         None if files.logs.is_empty() => true,
-        _ => has_entries(&*location.disk, &location.file(base, Suffix::TimeIndex)),
+        _ => has_time_entries(&PartitionFiles::at(location), base),
     };
     Ok(is_lost.then_some(base))
 }

@@ -13,9 +13,11 @@ use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
 use crate::fillers::{MarkerBatch, fill_offsets};
-use crate::log_files::Suffix;
+use crate::gaps::{CleanupPolicy, CompactionState, GapDetector, GapVerdict, State, missing_at_start};
+use crate::log_files::{LogLocation, Suffix};
 use crate::options::LogOptions;
 use crate::segment::Segment;
+use crate::source::PartitionFiles;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
 
 /// The missing segments of a log, as far as other files show them.
@@ -36,23 +38,27 @@ pub(crate) struct LostStart {
     pub(crate) checkpointed: Option<Offset>,
 }
 
-/// Tells a lost segment from a gap that the cleaner has left.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct GapRules {
-    /// A gap that ends after this offset is a loss.
-    cleaned_to: Offset,
-}
-
-impl GapRules {
-    pub(crate) fn new(options: &LogOptions, cleaner_point: Option<Offset>) -> Self {
-        // A replica may have been cleaned as far as any other.
-        let is_unbounded = options.compact && options.is_replicated;
-        Self { cleaned_to: if is_unbounded { Offset(i64::MAX) } else { cleaner_point.unwrap_or_default() } }
+/// Whether a gap between two segments of a log that is open is a loss, or may be.
+pub(crate) fn is_loss(
+    location: &LogLocation,
+    options: &LogOptions,
+    cleaner_point: Option<Offset>,
+    gap: &Range<Offset>,
+) -> bool {
+    // This saves listing the files for each gap that the cleaner has left.
+    if gap.is_empty() || cleaner_point.is_some_and(|point| gap.end <= point) {
+        return false;
     }
-
-    pub(crate) fn is_loss(self, gap: &Range<Offset>) -> bool {
-        !gap.is_empty() && gap.end > self.cleaned_to
-    }
+    let state = CompactionState {
+        policy: if options.compact { CleanupPolicy::Compact } else { CleanupPolicy::Delete },
+        cleaner_point,
+        // No other process changes the files, but the cleaner point may date from before a crash.
+        directory: State::Unclean,
+        is_single_node: !options.is_replicated,
+    };
+    let files = PartitionFiles::at(location);
+    let verdict = GapDetector::new(&files, state).and_then(|mut detector| detector.judge(gap));
+    !matches!(verdict, Ok(GapVerdict::Explained { .. }))
 }
 
 /// Detects and logs missing first segments. A deletion advances the checkpoint or the first leader epoch, or else was
@@ -60,8 +66,8 @@ impl GapRules {
 pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) -> Option<LostStart> {
     let (location, checkpointed) = (loader.location, loader.hints.log_start_offset);
     let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| loader.is_partition())?;
-    let lost = checkpointed.unwrap_or_default().max(*first_epoch)..loaded.log_start_offset;
-    if lost.is_empty() || files.deleted.first().is_some_and(|base| *base <= lost.start) {
+    let lost = missing_at_start(loaded.log_start_offset, Some(*first_epoch), checkpointed)?;
+    if files.deleted.first().is_some_and(|base| *base <= lost.start) {
         return None;
     }
     let offset = lost.start;

@@ -29,7 +29,7 @@ pub(crate) use files::remove_indexes;
 use files::{Files, list_files, list_segments};
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
-pub(crate) use losses::{GapRules, KnownLosses, LostStart};
+pub(crate) use losses::{KnownLosses, LostStart, is_loss};
 use transactions::StateReplay;
 
 use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
@@ -301,10 +301,15 @@ impl LogLoader<'_> {
         for aborted in loaded.lost_aborts.drain(..).filter(|aborted| gap.contains(&aborted.last_offset)) {
             loaded.segments[slot].append_aborted_transaction(self.location, aborted)?;
         }
-        if GapRules::new(self.options, self.hints.cleaner_point).is_loss(&gap) {
+        let is_at_end = slot + 1 == loaded.segments.len() && !gap.is_empty();
+        if is_at_end || self.is_loss(&gap) {
             transactions::close_interrupted(self, &mut loaded.producers, gap.start)?;
         }
         Ok(())
+    }
+
+    fn is_loss(&self, gap: &Range<Offset>) -> bool {
+        is_loss(self.location, self.options, self.hints.cleaner_point, gap)
     }
 
     /// Why a segment cannot follow the previous one. Above the recovery point, a crash may have lost the end of the

@@ -10,7 +10,7 @@ use std::ops::Range;
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::{GapRules, LoadedLog, LogLoader};
+use super::{LoadedLog, LogLoader};
 use crate::error::StorageError;
 use crate::fillers::{MarkerBatch, new_marker};
 use crate::leader_epochs::LeaderEpochs;
@@ -62,11 +62,9 @@ fn outcomes<'a>(
 ) -> Result<Option<&'a TransactionOutcomes>, StorageError> {
     let Some((first, _)) = producers.open_transactions().next() else { return Ok(None) };
     if loader.outcomes.get().is_none() {
-        let (location, rules) = (loader.location, GapRules::new(loader.options, loader.hints.cleaner_point));
+        let files = PartitionFiles::at(loader.location);
         let (offsets, end) = (first..Offset(i64::MAX), loader.hints.recovery_point);
-        let outcomes = TransactionOutcomes::of_log(&PartitionFiles::at(location), offsets, end, |gap| {
-            rules.is_loss(gap)
-        })?;
+        let outcomes = TransactionOutcomes::of_log(&files, offsets, end, |gap| loader.is_loss(gap))?;
         drop(loader.outcomes.set(outcomes));
     }
     Ok(loader.outcomes.get())

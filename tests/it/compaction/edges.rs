@@ -109,7 +109,7 @@ fn kafka_6264_a_segment_whose_offsets_span_more_than_2_to_the_31_is_split() {
     put("00000000000000000000.log", &wide);
     put("00000000003000000010.log", b"");
     let hints = OpenHints { clean: true, recovery_point: Offset(FAR + 10), ..OpenHints::default() };
-    let options = LogOptions::default();
+    let options = LogOptions { compact: true, ..LogOptions::default() };
     let mut log = open(&disk, options, hints, START_MS);
     log.advance_high_watermark(Offset(FAR + 10));
     let cleaned = clean_with(&mut log, &rules(), &limits(), START_MS, |_| true).unwrap().unwrap();

@@ -32,6 +32,17 @@ fn a_pipe_takes_each_record_once_over_several_runs() {
 }
 
 #[test]
+fn a_pipe_warns_once_of_records_that_are_older_than_the_retention() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "--timestamp", "-20d"], "a\nb\n");
+    target.run(&["topics", "create", "u", "--config", "retention.ms=7d"]).well();
+    let said = target.run(&["pipe", "t", "u", "-g", "g", "-e", "--json", "--", "cat"]);
+    assert_eq!(said.err.matches("klamm configs set topic:u retention.ms=-1").count(), 1, "{said:?}");
+    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "a\nb\n");
+}
+
+#[test]
 fn readers_do_not_make_a_log_directory_of_a_folder() {
     let dir = tempfile::tempdir().unwrap();
     for arguments in [

@@ -88,7 +88,7 @@ fn a_copied_partition_has_the_gaps_of_its_cleaner_but_no_others() {
     fs::create_dir(desk.path("d")).unwrap();
     copy(of_kafka("clean/compacted-0").as_ref(), &desk.path("d/t-0"));
     for said in desk.read_all() {
-        assert_eq!((said.code, said.err.as_str()), (Some(0), ""), "{said:?}");
+        assert!(said.code == Some(0) && !said.err.contains("missing"), "{said:?}");
     }
     fs::remove_dir_all(desk.path("d/t-0")).unwrap();
     copy(of_kafka("clean/segments-0").as_ref(), &desk.path("d/t-0"));
@@ -149,7 +149,7 @@ fn a_segment_of_another_partition_is_reported_and_not_read() {
     let with_indexes = &["log", "index", "timeindex"][..];
     let cases = [
         ([3, 3, 3], 3, &["log"][..]),
-        ([3, 3, 3], 0, with_indexes),
+        ([3, 3, 3], 0, &["log"]),
         ([3, 3, 3], 6, &["log"]),
         ([3, 5, 3], 3, with_indexes),
         ([3, 3, 5], 6, with_indexes),
@@ -183,6 +183,60 @@ fn a_segment_of_another_partition_hides_no_record_under_a_name_of_its_own() {
     assert_eq!(said.out, "a0\na1\na2\nb0\nb1\nb2\nc0\nc1\nc2\n");
     assert!(said.err.contains("00000000000000000004.log"), "{said:?}");
     desk.klamm(&["verify", "d"]).failed(3);
+}
+
+#[test]
+fn a_segment_that_only_a_snapshot_contradicts_gets_a_warning() {
+    let desk = two_partitions([3, 3, 3]);
+    desk.copy_in(3, &["log", "index", "timeindex"]);
+    for said in desk.read_all() {
+        assert!(said.code == Some(3) || said.err.contains("may be from another partition"), "{said:?}");
+    }
+}
+
+/// A compacted topic that is not cleaned until [`start_cleaning`].
+fn uncleaned() -> Desk {
+    Desk::with_topic(&["cleanup.policy=compact", "min.compaction.lag.ms=30d"])
+}
+
+/// Returns the command's warnings.
+fn start_cleaning(desk: &Desk) -> String {
+    let line = "configs set topic:t min.compaction.lag.ms=0 min.cleanable.dirty.ratio=0 -d d";
+    let said = desk.klamm(&line.split(' ').collect::<Vec<_>>());
+    assert_eq!(said.code, Some(0), "{said:?}");
+    said.err
+}
+
+#[test]
+fn compaction_waits_until_a_missing_segment_is_accepted() {
+    let desk = uncleaned();
+    for name in ["a", "b", "a", "c"] {
+        desk.produce("0", name, 1);
+    }
+    desk.remove_segment(1);
+    assert!(start_cleaning(&desk).contains("offset 1 is missing"));
+    desk.read_all().into_iter().for_each(|said| assert_eq!(said.code, Some(3), "{said:?}"));
+    desk.klamm(&["verify", "--repair", "d"]).well();
+    desk.produce("0", "d", 1);
+    assert_eq!(desk.klamm(&["consume", "t", "-e", "-d", "d"]).well(), "a0\nc0\nd0\n");
+}
+
+#[test]
+fn compaction_replaces_no_committed_record_by_one_whose_abort_is_not_indexed() {
+    let desk = uncleaned();
+    desk.produce("0", "a", 1);
+    let script = r#"(echo a0:aborted; until "$0" consume t -e --uncommitted -d d | grep -q aborted; do :; done
+        echo no key) | "$0" produce t -K : -p 0 --transactional-id x -d d"#;
+    let mut shell = std::process::Command::new("bash");
+    run(shell.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path(""))).failed(1);
+    desk.produce("0", "b", 1);
+    for entry in fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path()) {
+        if entry.extension().is_some_and(|extension| extension == "txnindex") {
+            fs::remove_file(entry).unwrap();
+        }
+    }
+    assert!(start_cleaning(&desk).contains("cannot clean"));
+    assert_eq!(desk.klamm(&["get", "t:0", "a0", "-d", "d"]).well(), "a0\n");
 }
 
 #[test]

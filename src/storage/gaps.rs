@@ -1,5 +1,5 @@
-//! The gap detector: decides whether offsets that no batch covers were lost, or removed by compaction. The cursor,
-//! `verify` and `dump-segment` find gaps as they read, and all of them ask it.
+//! The gap detector: decides whether offsets that no batch covers were lost, or removed by compaction. The offline
+//! readers, recovery, fetches and the cleaner find gaps as they read, and all of them ask it.
 //!
 //! | The gap is | It is a loss if |
 //! |---|---|
@@ -15,14 +15,42 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use klamm_record::{BatchHeader, BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
-use klamm_storage::disk::ReadFile;
-use klamm_storage::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix};
-use klamm_storage::scan::{LOOKUP_WINDOW, ScanError, Scanner};
-use klamm_storage::source::{SegmentFile, SegmentSource, bases_in};
-use klamm_storage::{DamageKind, MIRROR_FILE, StorageError};
 use klamm_types::{Offset, TopicName};
 
-use crate::State;
+use crate::damage::DamageKind;
+use crate::disk::ReadFile;
+use crate::error::StorageError;
+use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix};
+use crate::mirror_checkpoint::MIRROR_FILE;
+use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner};
+use crate::source::{SegmentFile, SegmentSource, bases_in};
+
+/// The state of a log directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum State {
+    /// The last broker shut down cleanly, so everything must be consistent.
+    Clean,
+    /// There is no clean shutdown file; the next startup recovers the logs.
+    Unclean,
+    /// A broker holds the lock, so files may change while they are read.
+    Running,
+    /// A copy of some partition directories, without a broker's own files. What a copy of a live directory contains is
+    /// normal.
+    Copy,
+}
+
+impl State {
+    /// The name in the summary.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Clean => "clean",
+            Self::Unclean => "not marked clean",
+            Self::Running => "in use",
+            Self::Copy => "a copy",
+        }
+    }
+}
 
 /// A topic's `cleanup.policy`, if known. It determines whether gaps are expected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -241,26 +269,26 @@ fn starts_without_key(batch: &BatchRef<'_>) -> bool {
 }
 
 /// Whether a cleaner wrote this batch. The empty batches from a repair have no timestamp.
-fn shows_compaction(header: &BatchHeader) -> bool {
+pub fn shows_compaction(header: &BatchHeader) -> bool {
     let is_of_repair = header.record_count == 0 && header.max_timestamp_ms == NO_TIMESTAMP;
     (header.record_count <= header.last_offset_delta && !is_of_repair) || header.delete_horizon_ms().is_some()
 }
 
 /// Whether a segment's time index shows that it had records. Preallocated space is zeros.
-pub(crate) fn has_time_entries(source: &dyn SegmentSource, base: Offset) -> bool {
+pub fn has_time_entries(source: &dyn SegmentSource, base: Offset) -> bool {
     let mut timestamp = [0; 8];
     let Ok(Some(file)) = source.open(base, Suffix::TimeIndex) else { return false };
     file.read_at(&mut timestamp, 0).is_ok() && i64::from_be_bytes(timestamp) > 0
 }
 
 /// Whether a cleaner is at work among these files, or was interrupted.
-pub(crate) fn is_being_cleaned(names: &[String]) -> bool {
+pub fn is_being_cleaned(names: &[String]) -> bool {
     names.iter().any(|name| name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX))
 }
 
 /// The offsets that are missing before the first segment. Retention and DeleteRecords advance the first leader epoch
 /// and the checkpoint with the log start offset, so if both are lower, something else has removed segments.
-pub(crate) fn missing_at_start(
+pub fn missing_at_start(
     first_base: Offset,
     first_epoch_start: Option<Offset>,
     checkpointed_start: Option<Offset>,
