@@ -5,5 +5,6 @@ pub mod consume;
 pub mod get;
 pub mod pipe;
 pub mod produce;
+mod retention;
 pub mod tail;
 pub mod work;

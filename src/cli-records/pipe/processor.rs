@@ -27,6 +27,7 @@ use super::command::{CommandEvent, Running, failure_message};
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
 use crate::consume::{Interrupt, Notices, RecordFormat, membership_failure, next_event};
+use crate::retention::{Retention, age_ms};
 
 /// The command's output is buffered up to this size before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;
@@ -114,7 +115,33 @@ pub(super) struct State {
     /// Whether the current failure to look up start offsets has been reported.
     has_warned: bool,
     has_warned_of_seconds: bool,
+    /// Of the destination, once a record has had a past timestamp.
+    retention: Option<Retention>,
     is_over: bool,
+}
+
+impl State {
+    /// The warnings for a timestamp that the command has written, each at its first cause.
+    async fn check_timestamp(
+        &mut self,
+        timestamp_ms: i64,
+        cluster: &Cluster,
+        topic: &str,
+        target: &str,
+    ) -> Vec<String> {
+        let in_seconds = seconds_warning(timestamp_ms).filter(|_| !self.has_warned_of_seconds);
+        self.has_warned_of_seconds |= in_seconds.is_some();
+        let mut warnings = Vec::from_iter(in_seconds);
+        if let Some(age_ms) = age_ms(timestamp_ms, cluster.options().clock.now_ms()) {
+            let mut retention = match self.retention {
+                Some(known) => known,
+                None => Retention::of(cluster, topic).await,
+            };
+            warnings.extend(retention.check(age_ms, topic, target));
+            self.retention = Some(retention);
+        }
+        warnings
+    }
 }
 
 enum Next {
@@ -493,11 +520,13 @@ impl Processor<'_> {
                 }
                 Take::Record(taken, record) => (taken, record),
             };
-            if !self.state.has_warned_of_seconds
-                && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
-            {
-                self.state.has_warned_of_seconds = true;
-                self.output.warn(format_args!("the command's output: {warning}"));
+            if let Some(timestamp_ms) = record.timestamp_ms {
+                let topic = self.producer.topic_name(self.destination);
+                for warning in
+                    self.state.check_timestamp(timestamp_ms, &self.cluster, topic, &self.plan.target).await
+                {
+                    self.output.warn(format_args!("the command's output: {warning}"));
+                }
             }
             let new = NewRecord {
                 // Records without a key keep the order of their source partition.

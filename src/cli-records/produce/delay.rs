@@ -11,7 +11,7 @@ use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_types::print_duration;
 
-use super::retention::retention_ms;
+use crate::retention::retention_ms;
 
 const NOT_KLAMM: &str = "this cluster would deliver the records immediately: only klamm brokers support \
      delayed delivery. Send the records when they are due, without '--delay' and '--at'";

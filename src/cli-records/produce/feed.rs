@@ -1,6 +1,7 @@
 //! The input loop of `produce`. One thread reads, parses and appends records, and handles delivery reports, idle input
 //! and signals between blocks.
 
+use std::collections::HashMap;
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -29,12 +30,12 @@ use super::oversize::SizeLimit;
 use super::rate::{Pace, Rate};
 use super::record::Fixed;
 use super::report::Reporter;
-use super::retention::Retentions;
 use super::signatures::Compressed;
 use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
 use super::waker::Waker;
 use crate::audit::Tally;
+use crate::retention::Retention;
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -89,7 +90,8 @@ pub(super) struct Run<'a> {
     /// Whether the current input has been reported as not being lines of text.
     is_no_lines: bool,
     pub(super) has_warned_of_seconds: bool,
-    pub(super) retentions: Retentions,
+    /// Of each topic that has had a record with a past timestamp.
+    pub(super) retentions: HashMap<TopicHandle, Retention>,
     /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
     pub(super) blank_lines: Option<(Range<u64>, String)>,
     pub(super) now_ms: i64,
@@ -140,7 +142,7 @@ impl Feed {
             returns: 0,
             is_no_lines: false,
             has_warned_of_seconds: false,
-            retentions: Retentions::new(),
+            retentions: HashMap::new(),
             blank_lines: None,
             now_ms: 0,
             open: TransactionState::default(),

@@ -15,7 +15,6 @@ mod oversize;
 mod rate;
 mod record;
 mod report;
-mod retention;
 mod signatures;
 mod source;
 mod topics;

@@ -10,6 +10,7 @@ use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
 use super::delay::Due;
 use super::feed::Run;
 use super::fields::FieldError;
+use crate::retention::{Retention, age_ms};
 
 /// Record fields that are set on the command line.
 pub(super) struct Fixed {
@@ -32,6 +33,18 @@ fn encode<'a>(encoder: Option<&Encoder>, text: Option<&'a [u8]>) -> Result<Optio
 }
 
 impl Run<'_> {
+    /// Warns once for each topic of a record that is older than its retention. `tag` is that of the record.
+    #[inline]
+    pub(super) fn check_age(&mut self, topic: TopicHandle, timestamp_ms: i64, tag: u64) {
+        let Some(age_ms) = age_ms(timestamp_ms, self.now_ms) else { return };
+        let name = self.producer.topic_name(topic);
+        let look_up = || self.runtime.block_on(Retention::of(&self.cluster, name));
+        let retention = self.retentions.entry(topic).or_insert_with(look_up);
+        if let Some(warning) = retention.check(age_ms, name, &self.feed.target) {
+            self.output.warn(format_args!("{}: {warning}", self.reporter.inputs.name(tag)));
+        }
+    }
+
     /// Appends the record, or reports it as not sent.
     pub(super) fn send(&mut self, record: &mut InputRecord<'_>) -> anyhow::Result<()> {
         self.reporter.found_record(self.output);

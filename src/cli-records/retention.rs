@@ -1,0 +1,55 @@
+//! Warns of records whose timestamps are older than their topic's retention, which may delete them at any moment.
+
+use klamm_cli_base::configs::required::ResourceConfigs;
+use klamm_client::Cluster;
+use klamm_metadata::ConfigResourceType;
+use klamm_types::{duration_of_ms, print_duration};
+
+/// What a topic probably has if its configuration cannot be read.
+const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
+
+/// One topic's retention, as far as a writer must warn of it. The default warns of nothing.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Retention {
+    /// `None` if there is nothing to warn of, or no longer.
+    ms: Option<i64>,
+    is_known: bool,
+}
+
+/// The topic's retention time, if it deletes records by age.
+pub(crate) fn retention_ms(settings: &ResourceConfigs) -> Option<i64> {
+    let deletes = settings.value("cleanup.policy")?.contains("delete");
+    settings.value("retention.ms")?.parse().ok().filter(|kept| deletes && *kept >= 0)
+}
+
+/// The age of a record with a past timestamp. Retention takes one without a timestamp to be as old as its file.
+#[inline]
+pub(crate) fn age_ms(timestamp_ms: i64, now_ms: i64) -> Option<i64> {
+    (0..now_ms).contains(&timestamp_ms).then(|| now_ms - timestamp_ms)
+}
+
+impl Retention {
+    pub(crate) async fn of(cluster: &Cluster, topic: &str) -> Self {
+        match ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None).await {
+            Ok(settings) if settings.is("message.timestamp.type", "LogAppendTime") => Self::default(),
+            Ok(settings) => Self { ms: retention_ms(&settings), is_known: true },
+            // The WRITE permission does not imply DESCRIBE_CONFIGS.
+            Err(_) => Self { ms: Some(KAFKA_RETENTION_MS), is_known: false },
+        }
+    }
+
+    /// The warning for the first record that is too old. `target` is the command's `-b` or `-d` flag.
+    pub(crate) fn check(&mut self, age_ms: i64, topic: &str, target: &str) -> Option<String> {
+        let limit = print_duration(duration_of_ms(self.ms.take_if(|ms| age_ms > *ms)?));
+        let limit = if self.is_known {
+            format!("the retention of topic {topic} ({limit})")
+        } else {
+            format!("Kafka's default retention ({limit}; that of topic {topic} could not be read)")
+        };
+        Some(format!(
+            "the timestamp is {} old, older than {limit}, so a broker or the next command that writes may delete such \
+             records; to keep them, run 'klamm configs set topic:{topic} retention.ms=-1{target}' now",
+            print_duration(duration_of_ms(age_ms))
+        ))
+    }
+}
