@@ -421,11 +421,11 @@ impl ProducerStateManager {
     #[track_caller]
     pub(super) fn debug_assert_invariants(&self) {
         self.debug_assert_transactions();
-        let is_listed = |(id, producer): (&ProducerId, &Box<Producer>)| {
+        let is_listed = |id: &ProducerId, producer: &Producer| {
             producer.transaction_first_offset.is_none_or(|first| self.ongoing.get(&first) == Some(id))
         };
         debug_assert!(
-            self.producers.iter().all(is_listed),
+            self.producers.iter().all(|(id, producer)| is_listed(id, producer)),
             "an open transaction is not in {:?}",
             self.ongoing
         );

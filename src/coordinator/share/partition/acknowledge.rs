@@ -116,7 +116,7 @@ impl SharePartition {
                         AcknowledgeType::Accept => partition.finish(&run, DeliveryState::Acknowledged),
                         AcknowledgeType::Release => partition.release(run, context),
                         AcknowledgeType::Reject => {
-                            partition.archive_or_dead_letter(run, Cause::Rejected, context)
+                            partition.archive_or_dead_letter(run, Cause::Rejected, context);
                         }
                         AcknowledgeType::Renew => {
                             if let State::Acquired(lock) = &mut run.state {
