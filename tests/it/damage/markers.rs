@@ -236,7 +236,7 @@ fn a_repair_keeps_the_rule_for_zeroed_ranges_also_after_a_recovery() {
             let in_file = |end: &usize| history.batches[end - 1].0 == history.batches[first].0;
             let lost = first..(first + 1..=count.min(first + 1 + turn % 3)).rfind(in_file).unwrap();
             let dir = history.zeroed(&lost);
-            if turn % 2 == 0 {
+            if turn.is_multiple_of(2) {
                 remove_transaction_indexes(dir.path());
             }
             if turn % 4 < 2 {
