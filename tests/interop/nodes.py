@@ -333,7 +333,9 @@ class Cluster:
         deadline = time.monotonic() + seconds
         while not self.is_whole():
             if time.monotonic() > deadline:
-                raise Mismatch(f"all replicas in sync: not within {seconds} s; leader, replicas and ISR: {shorten(behind())}")
+                logs = [f"node {node.number}: {tail(node.out, 1_500)}" for node in self.nodes.values()]
+                raise Mismatch("\n".join([f"all replicas in sync: not within {seconds} s; leader, replicas and ISR: {shorten(behind())}",
+                                          *self.faults(), *logs]))
             time.sleep(0.3)
 
     def stop_all(self):
