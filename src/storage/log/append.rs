@@ -204,7 +204,6 @@ impl Log {
         let mut rest = &incoming[..];
         while !rest.is_empty() {
             let (chunk, after) = rest.split_at(self.chunk_len(rest));
-            self.assign_epochs(chunk);
             let rolled = self.maybe_roll(chunk, now_ms)?;
             let mut pieces: Vec<IoSlice<'_>> = chunk.iter().map(|batch| IoSlice::new(batch.bytes)).collect();
             let written = self.write(&mut pieces, chunk, rolled, now_ms)?;
@@ -367,6 +366,8 @@ impl Log {
         let size_before = self.segments[slot].size;
         self.segments[slot].append(&self.location, pieces, marks, now_ms)?;
         self.is_modified = true;
+        // Only now, so that no epoch starts after the end during a roll, or after a failed write.
+        self.assign_epochs(incoming);
         self.has_unstored_epochs |= std::mem::take(&mut self.has_unwritten_epoch);
         self.log_end_offset = last.header.next_offset();
         for PendingBatch { header, marker, .. } in incoming {

@@ -158,6 +158,22 @@ fn kafka_5413_offsets_beyond_the_reach_of_an_index_roll_the_segment() {
 }
 
 #[test]
+fn a_follower_rolls_for_a_fetch_that_spans_leader_epochs() {
+    let world = World::new();
+    let mut log = world.create();
+    let made = |offset: i64, epoch: i32, timestamp_ms: i64| {
+        let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch));
+        builder.append(timestamp_ms, None, Some(b"x"), std::iter::empty());
+        builder.build().unwrap()
+    };
+    log.append_as_follower(&made(0, 1, NOW), LeaderEpoch(1), NOW).unwrap();
+    let later = NOW + 365 * 86_400_000;
+    let fetched = [made(1, 1, later), made(2, 2, later)].concat();
+    assert!(log.append_as_follower(&fetched, LeaderEpoch(2), later).unwrap().rolled);
+    assert_eq!(log.leader_epochs().entries(), [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(2), Offset(2))]);
+}
+
+#[test]
 fn kafka_18723_a_follower_refuses_corrupt_and_younger_batches_and_offsets_it_has() {
     let world = World::new();
     let mut log = world.create();
