@@ -157,18 +157,19 @@ fn kafka_5413_offsets_beyond_the_reach_of_an_index_roll_the_segment() {
     assert_eq!(log.log_end_offset(), Offset(10 * far + 1));
 }
 
+fn replicated(offset: i64, epoch: i32, timestamp_ms: i64) -> Vec<u8> {
+    let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch));
+    builder.append(timestamp_ms, None, Some(b"x"), std::iter::empty());
+    builder.build().unwrap().to_vec()
+}
+
 #[test]
 fn a_follower_rolls_for_a_fetch_that_spans_leader_epochs() {
     let world = World::new();
     let mut log = world.create();
-    let made = |offset: i64, epoch: i32, timestamp_ms: i64| {
-        let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch));
-        builder.append(timestamp_ms, None, Some(b"x"), std::iter::empty());
-        builder.build().unwrap()
-    };
-    log.append_as_follower(&made(0, 1, NOW), LeaderEpoch(1), NOW).unwrap();
+    log.append_as_follower(&replicated(0, 1, NOW), LeaderEpoch(1), NOW).unwrap();
     let later = NOW + 365 * 86_400_000;
-    let fetched = [made(1, 1, later), made(2, 2, later)].concat();
+    let fetched = [replicated(1, 1, later), replicated(2, 2, later)].concat();
     assert!(log.append_as_follower(&fetched, LeaderEpoch(2), later).unwrap().rolled);
     assert_eq!(log.leader_epochs().entries(), [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(2), Offset(2))]);
 }
@@ -177,17 +178,13 @@ fn a_follower_rolls_for_a_fetch_that_spans_leader_epochs() {
 fn kafka_18723_a_follower_refuses_corrupt_and_younger_batches_and_offsets_it_has() {
     let world = World::new();
     let mut log = world.create();
-    let made = |offset: i64, epoch: i32| {
-        let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch));
-        builder.append(NOW, None, Some(b"x"), std::iter::empty());
-        builder.build().unwrap()
-    };
+    let made = |offset: i64, epoch: i32| replicated(offset, epoch, NOW);
     let fetched = [made(0, 1), made(1, 1), made(2, 3)].concat();
     let appended = log.append_as_follower(&fetched[..fetched.len() - 1], LeaderEpoch(2), NOW).unwrap();
     assert_eq!(appended.last_offset, Offset(1));
     let appended = log.append_as_follower(&made(2, 3), LeaderEpoch(2), NOW).unwrap();
     assert_eq!((appended.size, log.log_end_offset()), (0, Offset(2)));
-    let mut corrupt = made(2, 2).to_vec();
+    let mut corrupt = made(2, 2);
     *corrupt.last_mut().unwrap() ^= 1;
     assert!(matches!(
         log.append_as_follower(&corrupt, LeaderEpoch(2), NOW),
