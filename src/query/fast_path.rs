@@ -10,10 +10,11 @@ use jaq_core::load::parse::BinaryOp;
 use jaq_core::ops::Cmp;
 use jaq_core::path::Part;
 use jaq_json::{Map, Val, read};
+use klamm_json::scan;
 
 use crate::limits::SMALL_DEPTH_MAX;
+use crate::numbers;
 use crate::syntax::{Term, constant_string, named_members};
-use crate::{json, numbers};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -74,7 +75,7 @@ impl FastPath {
 /// The last of equal keys counts, as in jq.
 fn find_members<'a>(object: &'a [u8], names: &[String]) -> Option<Members<'a>> {
     let (mut members, mut has_escaped_key) = (Members::default(), false);
-    json::members(object, SMALL_DEPTH_MAX - 1, |key, value| {
+    scan::members(object, SMALL_DEPTH_MAX - 1, |key, value| {
         has_escaped_key |= key.has_escapes;
         if let Some(index) = names.iter().position(|name| name.as_bytes() == key.text) {
             members[index] = Some(value);

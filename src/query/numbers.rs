@@ -9,6 +9,7 @@ use std::cmp::Ordering;
 use jaq_core::ops::Cmp;
 use jaq_json::{Error, Num, Val, ValR};
 use jaq_std::ValT as _;
+use klamm_json::scan;
 
 /// `tonumber`. A string need not be JSON: `007`, `+.5`.
 pub(crate) fn parse(value: Val) -> ValR {
@@ -21,7 +22,7 @@ pub(crate) fn parse(value: Val) -> ValR {
         text.parse().map_err(|_| Error::str(format_args!("cannot parse {value} as a number")))?;
     // A fraction that keeps its digits is printed with them, so they must be JSON.
     let is_integer = text.trim_start_matches(['+', '-']).bytes().all(|byte| byte.is_ascii_digit());
-    if is_integer || crate::json::is_valid(text.as_bytes(), 0) {
+    if is_integer || scan::is_valid(text.as_bytes(), 0) {
         return <Val as jaq_core::ValT>::from_num(text.trim_start_matches('+'));
     }
     Ok(double.into())

@@ -4,11 +4,13 @@
 
 use std::collections::{HashMap, HashSet};
 
+use klamm_json::Decimal;
+
 use super::logical::{self, DecimalType, Temporal};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unwritable;
 use crate::budget::Budget;
-use crate::exact::{Decimal, Json, Members};
+use crate::exact::{Json, Members};
 
 /// The step budget of a record, and the addition per value. It bounds defaults and failed union branches.
 const STEPS_MIN: usize = 1 << 20;

@@ -2,9 +2,10 @@
 
 use jiff::civil::{Date, Time};
 use jiff::fmt::temporal::Pieces;
+use klamm_json::Decimal;
 use num_bigint::{BigInt, Sign};
 
-use crate::exact::{Decimal, Json, Members, with_point};
+use crate::exact::{Json, Members, with_point};
 
 /// The maximum length of a decimal, since conversion takes quadratic time. PostgreSQL's `numeric` fits.
 pub(super) const DECIMAL_DIGITS_MAX: usize = 150_000;

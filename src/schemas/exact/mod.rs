@@ -1,13 +1,12 @@
 //! JSON whose numbers keep every digit. `serde_json` rounds them to doubles, unless a feature is enabled that changes
 //! its behavior for the whole program.
 
-mod decimal;
 mod parse;
 
 use std::fmt;
 
-pub use decimal::Decimal;
 use indexmap::IndexMap;
+use klamm_json::Decimal;
 use serde_json::{Number, Value};
 
 /// The members of an object, in their order.

@@ -5,9 +5,10 @@ use std::collections::HashSet;
 
 use jsonschema::JsonType;
 use jsonschema::json::{self, JsonNumber, Node, NodeIdentity};
+use klamm_json::Decimal;
 use serde_json::{Number, Value};
 
-use crate::exact::{Decimal, Json, Members};
+use crate::exact::{Json, Members};
 
 /// A text that two values share if JSON Schema considers them equal.
 pub(super) fn comparable(value: &Json) -> String {

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use jsonschema::Draft;
+use klamm_json::Decimal;
 
 use super::instance::comparable;
 use super::references::{Resolver, SchemaLocation};
 use super::{Document, check, draft_of, escaped, is_modern, members};
 use crate::Invalid;
-use crate::exact::{Decimal, Json, Members};
+use crate::exact::{Json, Members};
 
 /// The maximum number of subschemas, including those of references.
 const NODES_MAX: usize = 1_000_000;

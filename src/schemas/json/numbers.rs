@@ -3,10 +3,11 @@
 use std::collections::HashSet;
 
 use jsonschema::{Draft, Keyword, ValidationError};
+use klamm_json::Decimal;
 
 use super::instance::{Exact, comparable};
 use crate::SCHEMA_DEPTH_MAX;
-use crate::exact::{Decimal, Json, Members};
+use crate::exact::{Json, Members};
 
 /// The keyword whose value is the text of an object with the extracted keywords.
 pub(super) const KEYWORD: &str = "x-exact-numbers";

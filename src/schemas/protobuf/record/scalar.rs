@@ -5,10 +5,11 @@ use std::str::FromStr;
 use base64::engine::general_purpose::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use base64::{Engine as _, alphabet};
+use klamm_json::Decimal;
 use prost::encoding::encode_varint;
 
 use super::wire::Raw;
-use crate::exact::{Decimal, Json};
+use crate::exact::Json;
 use crate::protobuf::tree::{Type, keyword};
 
 /// Floating-point numbers that are not finite are strings.
