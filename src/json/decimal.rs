@@ -4,12 +4,89 @@ use std::cmp::Ordering;
 
 use num_bigint::{BigInt, BigUint};
 
+use crate::scan::leading_digits;
+
 /// Larger exponents count as this one, so that sums of exponents cannot overflow.
 const EXPONENT_MAX: i64 = 1 << 60;
 /// The number of decimal digits that always fit a `u64`.
 const WORD_DIGITS: usize = 19;
 
-/// Equal numbers have equal fields, however they were written.
+/// A number in the text from which it was parsed: sign × 0.DIGITS × 10^magnitude. Parsing and comparing it allocate
+/// nothing.
+#[derive(Debug, Clone, Copy)]
+pub struct DecimalRef<'a> {
+    /// -1, 0 or 1.
+    sign: i8,
+    /// From the first to the last digit that is not zero. It may contain the decimal point.
+    significand: &'a [u8],
+    magnitude: i64,
+}
+
+impl<'a> DecimalRef<'a> {
+    /// Reads a JSON number; also one with a plus sign, leading zeros, or no digit on one side of the point.
+    #[inline]
+    pub fn parse(text: &'a [u8]) -> Option<Self> {
+        let (sign, text) = split_sign(text);
+        let point = leading_digits(text);
+        let end = match &text[point..] {
+            [b'.', fraction @ ..] => point + 1 + leading_digits(fraction),
+            _ => point,
+        };
+        let (mantissa, exponent) = match text.split_at(end) {
+            ([] | [b'.'], _) => return None,
+            (mantissa, []) => (mantissa, 0),
+            (mantissa, [b'e' | b'E', exponent @ ..]) => (mantissa, parse_exponent(exponent)?),
+            _ => return None,
+        };
+        let is_significant = |byte: &u8| matches!(byte, b'1'..=b'9');
+        let Some(first) = mantissa.iter().position(is_significant) else {
+            return Some(Self { sign: 0, significand: &[], magnitude: 0 });
+        };
+        let last = mantissa.iter().rposition(is_significant)?;
+        let magnitude = exponent + point as i64 - first as i64 + i64::from(first > point);
+        Some(Self { sign, significand: &mantissa[first..=last], magnitude })
+    }
+
+    /// The power of ten just above the first significant digit: 3 for 120, and -1 for 0.05.
+    pub fn magnitude(&self) -> i64 {
+        self.magnitude
+    }
+
+    #[inline]
+    pub fn compare(&self, other: &DecimalRef<'_>) -> Ordering {
+        let absolute =
+            || self.magnitude.cmp(&other.magnitude).then_with(|| self.digits().cmp(other.digits()));
+        match (self.sign, other.sign) {
+            (1, 1) => absolute(),
+            (-1, -1) => absolute().reverse(),
+            _ => self.sign.cmp(&other.sign),
+        }
+    }
+
+    #[inline]
+    fn digits(&self) -> impl Iterator<Item = &u8> {
+        self.significand.iter().filter(|byte| **byte != b'.')
+    }
+}
+
+#[inline]
+fn split_sign(text: &[u8]) -> (i8, &[u8]) {
+    match text {
+        [b'-', rest @ ..] => (-1, rest),
+        [b'+', rest @ ..] | rest => (1, rest),
+    }
+}
+
+fn parse_exponent(text: &[u8]) -> Option<i64> {
+    let (sign, digits) = split_sign(text);
+    if digits.is_empty() || leading_digits(digits) < digits.len() {
+        return None;
+    }
+    let exponent = str::from_utf8(digits).ok()?.parse().unwrap_or(EXPONENT_MAX);
+    Some(i64::from(sign) * exponent.min(EXPONENT_MAX))
+}
+
+/// An owned [`DecimalRef`]. Equal numbers have equal fields, however they were written.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Decimal {
     is_negative: bool,
@@ -20,27 +97,20 @@ pub struct Decimal {
 }
 
 impl Decimal {
-    /// Reads a JSON number; also one with a plus sign, leading zeros, or no digit on one side of the point.
-    #[must_use]
+    /// See [`DecimalRef::parse`].
     pub fn parse(text: &str) -> Option<Self> {
-        let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let (number, power) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let ((is_negative, number), (is_small, power)) = (signed(number), signed(power));
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        if ![whole, fraction, power].into_iter().all(is_digits)
-            || power.is_empty()
-            || matches!(number, "" | ".")
-        {
-            return None;
+        let number = DecimalRef::parse(text.as_bytes())?;
+        let digits: String = number.digits().map(|digit| char::from(*digit)).collect();
+        let exponent = number.magnitude - digits.len() as i64;
+        Some(Self { is_negative: number.sign < 0, digits, exponent })
+    }
+
+    fn as_ref(&self) -> DecimalRef<'_> {
+        DecimalRef {
+            sign: if self.is_negative { -1 } else { i8::from(!self.is_zero()) },
+            significand: self.digits.as_bytes(),
+            magnitude: self.exponent + self.digits.len() as i64,
         }
-        let power = power.parse().unwrap_or(EXPONENT_MAX).min(EXPONENT_MAX);
-        let all = [whole, fraction].concat();
-        let significant = all.trim_end_matches('0');
-        let exponent = if is_small { -power } else { power } + length(whole) - length(significant);
-        Some(match significant.trim_start_matches('0') {
-            "" => Self::default(),
-            digits => Self { is_negative, digits: digits.to_owned(), exponent },
-        })
     }
 
     #[must_use]
@@ -105,14 +175,6 @@ impl Decimal {
     }
 }
 
-fn signed(text: &str) -> (bool, &str) {
-    (text.starts_with('-'), text.strip_prefix(['-', '+']).unwrap_or(text))
-}
-
-fn length(text: &str) -> i64 {
-    i64::try_from(text.len()).unwrap_or(EXPONENT_MAX)
-}
-
 /// A JSON number in exponent notation, the same for equal numbers.
 impl std::fmt::Display for Decimal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -123,13 +185,7 @@ impl std::fmt::Display for Decimal {
 
 impl Ord for Decimal {
     fn cmp(&self, other: &Self) -> Ordering {
-        let [one, two] =
-            [self, other].map(|it| (!it.is_zero(), it.exponent + length(&it.digits), &it.digits));
-        other.is_negative.cmp(&self.is_negative).then(if self.is_negative {
-            two.cmp(&one)
-        } else {
-            one.cmp(&two)
-        })
+        self.as_ref().compare(&other.as_ref())
     }
 }
 

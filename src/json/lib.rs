@@ -3,4 +3,4 @@
 mod decimal;
 pub mod scan;
 
-pub use decimal::Decimal;
+pub use decimal::{Decimal, DecimalRef};

@@ -1,7 +1,9 @@
 //! Checks JSON text and finds the members of an object, without building values.
 //!
-//! It accepts RFC 8259 and nothing else, except that strings are not checked for UTF-8. Callers hand whatever it
-//! rejects to a full parser, which knows extensions and explains errors.
+//! It accepts RFC 8259 and nothing else, except that strings are not checked for UTF-8. A parser that builds
+//! values or explains errors takes its tokens from [`skip_space`], [`string`], [`number`] and [`literal`].
+//!
+//! The functions that check one part of a text return what follows it.
 
 /// Whether `json` is one value, with arrays and objects nested at most `depth_max` deep.
 #[must_use]
@@ -37,31 +39,38 @@ pub fn first_special(bytes: [u8; 8]) -> usize {
 }
 
 #[inline]
-fn skip_space(mut json: &[u8]) -> &[u8] {
+pub fn skip_space(mut json: &[u8]) -> &[u8] {
     while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = json {
         json = rest;
     }
     json
 }
 
-/// This and the functions below return what follows the part that they have checked.
 #[inline]
 fn value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
     match json.split_first()? {
-        (b'"', rest) => Some(string(rest)?.0),
-        (b'0'..=b'9', _) => number(json),
+        (b'"', rest) => Some(string(rest).ok()?.0),
+        (b'0'..=b'9', _) => unsigned_number(json).ok(),
         _ => other_value(json, depth_max),
     }
 }
 
 fn other_value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
     match json.split_first()? {
-        (b'-', rest) => number(rest),
+        (b'-', rest) => unsigned_number(rest).ok(),
         (b'{', rest) => object(rest, depth_max.checked_sub(1)?, |_, _| {}),
         (b'[', rest) => array(rest, depth_max.checked_sub(1)?),
-        (b't', rest) => rest.strip_prefix(b"rue"),
-        (b'f', rest) => rest.strip_prefix(b"alse"),
-        (b'n', rest) => rest.strip_prefix(b"ull"),
+        _ => Some(literal(json)?.0),
+    }
+}
+
+/// Also returns the value: a Boolean, or `None` for `null`.
+#[inline]
+pub fn literal(json: &[u8]) -> Option<(&[u8], Option<bool>)> {
+    match json.split_first()? {
+        (b't', rest) => Some((rest.strip_prefix(b"rue")?, Some(true))),
+        (b'f', rest) => Some((rest.strip_prefix(b"alse")?, Some(false))),
+        (b'n', rest) => Some((rest.strip_prefix(b"ull")?, None)),
         _ => None,
     }
 }
@@ -74,7 +83,7 @@ fn object<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(Key<'a>, &'
     }
     loop {
         let key = rest.strip_prefix(b"\"")?;
-        let (after_key, has_escapes) = string(key)?;
+        let (after_key, has_escapes) = string(key).ok()?;
         let member = skip_space(skip_space(after_key).strip_prefix(b":")?);
         rest = value(member, depth_max)?;
         let text = &key[..key.len() - after_key.len() - 1];
@@ -101,9 +110,16 @@ fn array(json: &[u8], depth_max: usize) -> Option<&[u8]> {
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StringError {
+    Unterminated,
+    ControlCharacter,
+    InvalidEscape,
+}
+
 /// Starts after the opening quote. Also returns whether the string has escapes.
 #[inline]
-fn string(mut json: &[u8]) -> Option<(&[u8], bool)> {
+pub fn string(mut json: &[u8]) -> Result<(&[u8], bool), StringError> {
     let mut has_escapes = false;
     loop {
         while let Some(word) = json.first_chunk() {
@@ -114,14 +130,15 @@ fn string(mut json: &[u8]) -> Option<(&[u8], bool)> {
             }
             json = &json[word.len()..];
         }
-        json = match json.split_first()? {
-            (b'"', rest) => return Some((rest, has_escapes)),
-            (b'\\', rest) => {
+        json = match json {
+            [b'"', rest @ ..] => return Ok((rest, has_escapes)),
+            [] | [b'\\'] => return Err(StringError::Unterminated),
+            [b'\\', rest @ ..] => {
                 has_escapes = true;
-                escape(rest)?
+                escape(rest).ok_or(StringError::InvalidEscape)?
             }
-            (..b' ', _) => return None,
-            (_, rest) => rest,
+            [..b' ', ..] => return Err(StringError::ControlCharacter),
+            [_, rest @ ..] => rest,
         };
     }
 }
@@ -147,23 +164,40 @@ fn code_unit(json: &[u8]) -> Option<(u32, &[u8])> {
     Some((unit, rest))
 }
 
-/// Starts after the sign.
+/// A number lacks a digit this many bytes before the end of the text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MissingDigit {
+    pub remaining: usize,
+}
+
 #[inline]
-fn number(json: &[u8]) -> Option<&[u8]> {
-    let mut rest = json.strip_prefix(b"0").or_else(|| digits(json))?;
+pub fn number(json: &[u8]) -> Result<&[u8], MissingDigit> {
+    unsigned_number(json.strip_prefix(b"-").unwrap_or(json))
+}
+
+#[inline]
+fn unsigned_number(json: &[u8]) -> Result<&[u8], MissingDigit> {
+    let mut rest = json.strip_prefix(b"0").map_or_else(|| digits(json), Ok)?;
     if let [b'.', fraction @ ..] = rest {
         rest = digits(fraction)?;
     }
     match rest {
         [b'e' | b'E', b'+' | b'-', exponent @ ..] | [b'e' | b'E', exponent @ ..] => digits(exponent),
-        _ => Some(rest),
+        _ => Ok(rest),
     }
 }
 
 #[inline]
-fn digits(json: &[u8]) -> Option<&[u8]> {
-    let count = json.iter().take_while(|byte| byte.is_ascii_digit()).count();
-    (count > 0).then(|| &json[count..])
+fn digits(json: &[u8]) -> Result<&[u8], MissingDigit> {
+    match leading_digits(json) {
+        0 => Err(MissingDigit { remaining: json.len() }),
+        count => Ok(&json[count..]),
+    }
+}
+
+#[inline]
+pub(crate) fn leading_digits(text: &[u8]) -> usize {
+    text.iter().take_while(|byte| byte.is_ascii_digit()).count()
 }
 
 #[cfg(test)]

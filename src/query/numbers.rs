@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use jaq_core::ops::Cmp;
 use jaq_json::{Error, Num, Val, ValR};
 use jaq_std::ValT as _;
-use klamm_json::scan;
+use klamm_json::{DecimalRef, scan};
 
 /// `tonumber`. A string need not be JSON: `007`, `+.5`.
 pub(crate) fn parse(value: Val) -> ValR {
@@ -64,52 +64,14 @@ fn digits(value: &Val) -> Option<Cow<'_, str>> {
     }
 }
 
-/// Orders the text of two numbers. `None` if an exponent does not fit 32 bits.
+/// Orders the text of two numbers. `None` if one's power of ten does not fit 32 bits.
 pub(crate) fn compare(left: &[u8], right: &[u8]) -> Option<Ordering> {
     let is_natural = |text: &[u8]| text.first() != Some(&b'0') && text.iter().all(u8::is_ascii_digit);
     if is_natural(left) && is_natural(right) {
         return Some(left.len().cmp(&right.len()).then_with(|| left.iter().cmp(right)));
     }
-    let (left, right) = (Decimal::parse(left)?, Decimal::parse(right)?);
-    let magnitude = || left.exponent.cmp(&right.exponent).then_with(|| left.digits().cmp(right.digits()));
-    Some(match (left.sign, right.sign) {
-        (1, 1) => magnitude(),
-        (-1, -1) => magnitude().reverse(),
-        (left, right) => left.cmp(&right),
-    })
-}
-
-/// sign × 0.DIGITS × 10^exponent
-struct Decimal<'a> {
-    sign: i8,
-    /// From the first to the last digit that is not zero. It may contain the decimal point.
-    significand: &'a [u8],
-    exponent: i64,
-}
-
-impl<'a> Decimal<'a> {
-    fn parse(text: &'a [u8]) -> Option<Self> {
-        let (sign, text) = match text {
-            [b'-', rest @ ..] => (-1, rest),
-            [b'+', rest @ ..] | rest => (1, rest),
-        };
-        let (mantissa, exponent) = match text.iter().position(|byte| matches!(byte, b'e' | b'E')) {
-            Some(at) => (&text[..at], str::from_utf8(&text[at + 1..]).ok()?.parse::<i32>().ok()?),
-            None => (text, 0),
-        };
-        let is_significant = |byte: &u8| matches!(byte, b'1'..=b'9');
-        let Some(first) = mantissa.iter().position(is_significant) else {
-            return Some(Self { sign: 0, significand: &[], exponent: 0 });
-        };
-        let last = mantissa.iter().rposition(is_significant)?;
-        let point = mantissa.iter().position(|byte| *byte == b'.').unwrap_or(mantissa.len());
-        let exponent = i64::from(exponent) + point as i64 - first as i64 + i64::from(first > point);
-        Some(Self { sign, significand: &mantissa[first..=last], exponent })
-    }
-
-    fn digits(&self) -> impl Iterator<Item = &u8> {
-        self.significand.iter().filter(|byte| **byte != b'.')
-    }
+    let parse = |text| DecimalRef::parse(text).filter(|number| i32::try_from(number.magnitude()).is_ok());
+    Some(parse(left)?.compare(&parse(right)?))
 }
 
 #[cfg(test)]

@@ -1,4 +1,6 @@
-//! Parses JSON (RFC 8259). Of members with the same name, the last counts.
+//! Builds values from the tokens of [`klamm_json::scan`]. Of members with the same name, the last counts.
+
+use klamm_json::scan::{self, MissingDigit, StringError};
 
 use super::{Json, Members};
 
@@ -61,6 +63,12 @@ impl<'a> Parser<'a> {
         &self.text[self.at..]
     }
 
+    /// Moves to where the scanner has `remaining` bytes left, and returns the text up to there.
+    fn advance(&mut self, remaining: usize) -> &'a str {
+        let start = std::mem::replace(&mut self.at, self.text.len() - remaining);
+        &self.text[start..self.at]
+    }
+
     fn take(&mut self, word: &str) -> bool {
         let is_there = self.rest().starts_with(word);
         self.at += if is_there { word.len() } else { 0 };
@@ -70,15 +78,11 @@ impl<'a> Parser<'a> {
     /// Skips white space and comments, and returns the byte after them.
     fn next(&mut self) -> Option<u8> {
         loop {
-            let byte = *self.text.as_bytes().get(self.at)?;
-            self.at += match byte {
-                b' ' | b'\t' | b'\n' | b'\r' => 1,
-                b'/' if self.has_comments => match self.comment_length() {
-                    Some(length) => length,
-                    None => return Some(byte),
-                },
-                _ => return Some(byte),
-            };
+            self.advance(scan::skip_space(self.rest().as_bytes()).len());
+            match self.has_comments.then(|| self.comment_length()).flatten() {
+                Some(length) => self.at += length,
+                None => return self.rest().bytes().next(),
+            }
         }
     }
 
@@ -100,10 +104,12 @@ impl<'a> Parser<'a> {
             Some(b'{') => self.object(depth + 1),
             Some(b'"') => self.string().map(Json::String),
             Some(b'-' | b'0'..=b'9') => self.number(),
-            _ if self.take("null") => Ok(Json::Null),
-            _ if self.take("true") => Ok(Json::Bool(true)),
-            _ if self.take("false") => Ok(Json::Bool(false)),
-            _ => Err(self.expected("a value")),
+            _ => {
+                let (rest, value) =
+                    scan::literal(self.rest().as_bytes()).ok_or_else(|| self.expected("a value"))?;
+                self.advance(rest.len());
+                Ok(value.map_or(Json::Null, Json::Bool))
+            }
         }
     }
 
@@ -148,45 +154,28 @@ impl<'a> Parser<'a> {
     }
 
     fn string(&mut self) -> Result<String, String> {
-        let (rest, mut end, mut is_plain) = (self.rest(), 1, true);
-        loop {
-            match rest.as_bytes().get(end) {
-                Some(b'"') => break,
-                Some(b'\\') => (end, is_plain) = (end + 2, false),
-                Some(..0x20) => return Err(self.error("a string with an unescaped control character")),
-                Some(_) => end += 1,
-                None => return Err(self.error("a string without an end")),
-            }
+        let (rest, has_escapes) = scan::string(&self.rest().as_bytes()[1..]).map_err(|error| {
+            self.error(match error {
+                StringError::Unterminated => "a string without an end",
+                StringError::ControlCharacter => "a string with an unescaped control character",
+                StringError::InvalidEscape => "a string with an invalid escape",
+            })
+        })?;
+        let quoted = self.advance(rest.len());
+        if has_escapes {
+            return serde_json::from_str(quoted).map_err(|error| error.to_string());
         }
-        let text = match is_plain {
-            true => rest[1..end].to_owned(),
-            false => serde_json::from_str(&rest[..=end])
-                .map_err(|_| self.error("a string with an invalid escape"))?,
-        };
-        self.at += end + 1;
-        Ok(text)
+        Ok(quoted[1..quoted.len() - 1].to_owned())
     }
 
     fn number(&mut self) -> Result<Json, String> {
-        let start = self.at;
-        self.take("-");
-        if !self.take("0") {
-            self.digits()?;
+        match scan::number(self.rest().as_bytes()) {
+            Ok(rest) => Ok(Json::Number(self.advance(rest.len()).to_owned())),
+            Err(MissingDigit { remaining }) => {
+                self.advance(remaining);
+                Err(self.expected("a digit"))
+            }
         }
-        if self.take(".") {
-            self.digits()?;
-        }
-        if self.take("e") || self.take("E") {
-            let _ = self.take("+") || self.take("-");
-            self.digits()?;
-        }
-        Ok(Json::Number(self.text[start..self.at].to_owned()))
-    }
-
-    fn digits(&mut self) -> Result<(), String> {
-        let count = self.rest().bytes().take_while(u8::is_ascii_digit).count();
-        self.at += count;
-        if count == 0 { Err(self.expected("a digit")) } else { Ok(()) }
     }
 }
 
@@ -214,6 +203,20 @@ mod tests {
                 let own = Json::parse(changed.as_bytes(), 10).ok().map(|json| json.to_value());
                 assert_eq!(own, serde_json::from_str::<Value>(&changed).ok(), "{changed}");
             }
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_problem_and_its_position() {
+        for (text, message) in [
+            ("[1.e3]", "a digit is expected at line 1 column 4"),
+            ("\n-", "the text ends where a digit is expected, at line 2 column 2"),
+            ("[nul]", "a value is expected at line 1 column 2"),
+            (r#" "é\"#, "a string without an end at line 1 column 2"),
+            ("\"\t\"", "a string with an unescaped control character at line 1 column 1"),
+            (r#"["\ud83d"]"#, "a string with an invalid escape at line 1 column 2"),
+        ] {
+            assert_eq!(Json::parse(text.as_bytes(), 1).unwrap_err(), message);
         }
     }
 
