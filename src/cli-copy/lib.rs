@@ -4,6 +4,7 @@ pub mod backup;
 pub mod cluster_source;
 pub mod cluster_target;
 pub mod copier;
+mod copying;
 mod directory_source;
 pub mod directory_target;
 mod losses;

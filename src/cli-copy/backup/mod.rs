@@ -16,7 +16,8 @@ use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;
 use source::BackupSource;
 
-use crate::copier::{self, CopyArgs, Options, Selection};
+use crate::copier::Options;
+use crate::copying::{self, CopyArgs, SelectionArgs, exit_of, print_report};
 use crate::directory_target::{DirectoryTarget, Settings};
 
 /// An open log has three files, and its indexes cache up to 20 KiB.
@@ -43,7 +44,7 @@ pub struct Args {
     backup: PathBuf,
 
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
 
     /// Keep copying until SIGTERM or SIGINT
     #[arg(short, long)]
@@ -92,19 +93,19 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // The other files are sockets, and those that a sync opens.
     let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
     let settings = Settings {
-        selection: args.selection.clone(),
+        selection: args.selection.selection(),
         keep: args.keep,
         cuts_at_losses: args.cut,
         ..Settings::default()
     };
     let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
     let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
-    copier::block_on(back_up(args, target, output))
+    copying::block_on(back_up(args, target, output))
 }
 
 async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) -> anyhow::Result<Exit> {
     let options = Options {
-        args: args.copy.clone(),
+        bytes_per_second_max: args.copy.bytes_per_second_max(),
         follow: args.follow.then_some(args.interval),
         follows_start: false,
         cuts_diverged: args.cut,
@@ -114,16 +115,19 @@ async fn back_up(args: &Args, mut target: DirectoryTarget, output: &mut Output) 
         patience: Duration::from_secs(60),
     };
     let catalog = Backup::open(RealDisk::new(), &args.backup)?.map(|it| it.catalog).unwrap_or_default();
-    let source =
-        Arc::new(BackupSource::new(args.connection.cluster(output).await?, &args.selection, &catalog));
+    let source = Arc::new(BackupSource::new(
+        args.connection.cluster(output).await?,
+        &args.selection.selection(),
+        &catalog,
+    ));
     drop(catalog);
-    let copied = copier::copy(source, &mut target, &options, output).await;
+    let copied = copying::copy(source, &mut target, &options, args.copy.json, output).await;
     let closed = target.close();
     let mut report = copied?;
     for gap in closed? {
         output.warn(&gap);
         report.gaps.push(gap);
     }
-    report.print(args.copy.json, output)?;
-    Ok(report.exit(args.follow))
+    print_report(&report, args.copy.json, output)?;
+    Ok(exit_of(&report, args.follow))
 }

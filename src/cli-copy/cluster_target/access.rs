@@ -11,21 +11,10 @@ use klamm_protocol::messages::delete_acls_request::{DeleteAclsFilter, DeleteAcls
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::{ANY, PatternType};
 
-use crate::copier::{Acl, Description, Fault, Omission, OmissionKind, Quota, Selection};
+use crate::copier::{Acl, Description, Fault, Omission, OmissionKind, Quota};
 
 /// A controller writes the ACLs of one request as one batch.
 const ACLS_PER_REQUEST: usize = 1_000;
-
-#[derive(Debug, Clone, Copy, Default, clap::Args)]
-pub struct AccessArgs {
-    /// With TOPIC, also copy the ACLs that apply to these topics, limited to them
-    #[arg(long, conflicts_with = "no_acls")]
-    pub acls: bool,
-
-    /// Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]
-    #[arg(long)]
-    pub no_acls: bool,
-}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
@@ -34,18 +23,6 @@ pub enum Scope {
     /// The ACLs that apply to the copied topics.
     Topics,
     Nothing,
-}
-
-impl AccessArgs {
-    /// Copying some topics grants nothing unless that is asked for.
-    pub fn scope(self, selection: &Selection) -> Scope {
-        match selection.topics.is_empty() {
-            _ if self.no_acls => Scope::Nothing,
-            true => Scope::Cluster,
-            false if self.acls => Scope::Topics,
-            false => Scope::Nothing,
-        }
-    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -31,21 +31,21 @@ const PARTIAL_READS_MAX: u32 = 8;
 /// A partition is read while its ticket exists. Steps that are queued when it is dropped are ignored.
 pub(super) type Ticket = Arc<()>;
 
-pub(super) struct Event {
+pub(super) struct Update {
     pub(super) partition: TopicPartition,
     pub(super) step: Step,
     ticket: Weak<()>,
 }
 
-impl Event {
+impl Update {
     pub(super) fn is_current(&self) -> bool {
         self.ticket.strong_count() > 0
     }
 }
 
-/// The events of one read, at most one for each partition. Dropping it allows another read.
+/// The updates of one read, at most one for each partition. Dropping it allows another read.
 pub(super) struct Delivery {
-    pub(super) events: Vec<Event>,
+    pub(super) updates: Vec<Update>,
     _room: OwnedSemaphorePermit,
 }
 
@@ -139,9 +139,9 @@ async fn fetch(shared: Arc<Shared>, route: i32, mut inbox: mpsc::UnboundedReceiv
         let reads = shared.source.read(route, &cursors, limits).await;
         answered_at = shared.clock.elapsed();
         let read_bytes: usize = reads.iter().map(length).sum();
-        let events = take(&mut all, reads, shared.clock.now_ms());
-        shared.throttle.admit(&*shared.clock, events.iter().map(run_length).sum(), read_at).await;
-        if !events.is_empty() && shared.deliveries.send(Delivery { events, _room: permit }).is_err() {
+        let updates = take(&mut all, reads, shared.clock.now_ms());
+        shared.throttle.admit(&*shared.clock, updates.iter().map(run_length).sum(), read_at).await;
+        if !updates.is_empty() && shared.deliveries.send(Delivery { updates, _room: permit }).is_err() {
             return;
         }
         was_empty = read_bytes == 0;
@@ -155,17 +155,17 @@ fn length(read: &Result<Read, Fault>) -> usize {
     if let Ok(Read::Batches { bytes, .. }) = read { bytes.len() } else { 0 }
 }
 
-fn run_length(event: &Event) -> usize {
-    let Step::Progress(progress) = &event.step else { return 0 };
+fn run_length(update: &Update) -> usize {
+    let Step::Progress(progress) = &update.step else { return 0 };
     progress.run.as_ref().map_or(0, |run| run.batches.len())
 }
 
 /// Removes the partitions that are finished or have failed, and moves those that got batches to the end, so that none
 /// starves.
-fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -> Vec<Event> {
+fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -> Vec<Update> {
     let has_batch = |read: &Result<Read, Fault>| matches!(read, Ok(Read::Batches { bytes, .. }) if klamm_record::BatchRef::first(bytes).is_ok());
     let has_any_batch = reads.iter().any(has_batch);
-    let (mut events, mut served) = (Vec::new(), Vec::new());
+    let (mut updates, mut served) = (Vec::new(), Vec::new());
     for (mut one, read) in std::mem::take(all).into_iter().zip(reads) {
         let is_served = has_batch(&read);
         one.partial_reads = if length(&read) > 0 && !has_any_batch { one.partial_reads + 1 } else { 0 };
@@ -178,9 +178,9 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -
             Err(fault) => Some(Step::Failed(fault)),
         };
         let continues = matches!(step, None | Some(Step::Progress(_))) && !one.reading.is_finished();
-        let event =
-            |step| Event { partition: one.reading.partition().clone(), step, ticket: one.ticket.clone() };
-        events.extend(step.map(event));
+        let update =
+            |step| Update { partition: one.reading.partition().clone(), step, ticket: one.ticket.clone() };
+        updates.extend(step.map(update));
         match (continues, is_served) {
             (true, true) => served.push(one),
             (true, false) => all.push(one),
@@ -188,5 +188,5 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, Fault>>, now_ms: i64) -
         }
     }
     all.append(&mut served);
-    events
+    updates
 }

@@ -9,26 +9,27 @@
 
 mod description;
 mod engine;
+mod event;
 mod fault;
 mod fetcher;
+mod notice;
 mod options;
 mod partitions;
-mod progress;
 mod reading;
 mod report;
 mod selection;
-mod signals;
 mod source;
 mod target;
 
 pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, Omission, OmissionKind, Quota, Topic,
 };
-pub use engine::copy;
+pub use engine::{Stop, copy};
+pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
 pub use fault::Fault;
-pub use options::{CopyArgs, Options};
-pub use report::{Gap, PartitionReport, Report, lag_text};
-pub use selection::{SCHEMAS_TOPIC, Selection, parse_pattern};
-pub use signals::block_on;
+pub use notice::{Notice, ReopenedTransactions};
+pub use options::Options;
+pub use report::{Gap, PartitionReport, Report};
+pub use selection::{SCHEMAS_TOPIC, Selection};
 pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source};
 pub use target::{Checkpoint, Cut, CutCause, LastBatch, Position, Prepared, Run, Target};

@@ -45,7 +45,7 @@ pub(super) struct Partition {
     /// See [`Plan::first_offset`]. `None` until the target has told its position.
     first_offset: Option<i64>,
     source_end: Option<i64>,
-    /// The offsets that were copied or skipped in this process, for the progress bars.
+    /// The offsets that were copied or skipped in this process.
     pub(super) offsets: u64,
     records: u64,
     bytes: u64,

@@ -1,10 +1,8 @@
-//! What a copy has achieved, and the exit code that follows from it.
+//! What a copy has achieved.
 
-use std::{fmt, io};
+use std::fmt;
 
-use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::{Output, Table};
-use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
+use klamm_types::{TopicName, TopicPartition};
 use serde::{Serialize, Serializer};
 
 use super::Omission;
@@ -13,7 +11,8 @@ use super::Omission;
 pub struct Report {
     /// Whether every partition has reached the end that it had at the start of the round.
     pub complete: bool,
-    /// Whether a signal ended the copy. SIGTERM is the regular end of a copy that follows, and does not count there.
+    /// Whether the copy was stopped. [`super::Stop::Terminate`] is the regular end of one that follows, and does not count
+    /// there.
     pub interrupted: bool,
     /// Copied since the copier started. Transaction markers count as records.
     pub records: u64,
@@ -80,70 +79,5 @@ impl fmt::Display for Gap {
             "{topic}-{partition} has a gap: the source deleted offsets {from} to {} before they were copied",
             to - 1
         )
-    }
-}
-
-impl Report {
-    /// A copy that follows its source can only be ended by a signal, so it need not be complete.
-    #[must_use]
-    pub fn exit(&self, is_following: bool) -> Exit {
-        let has_failed = self.partitions.iter().any(|partition| partition.error.is_some())
-            || self.omissions.iter().any(|omission| omission.is_failure);
-        if has_failed {
-            Exit::Failed
-        } else if !self.gaps.is_empty() {
-            Exit::Damage
-        } else if self.interrupted && (is_following || !self.complete) {
-            Exit::Interrupted
-        } else {
-            Exit::failed_if(!self.complete && !is_following)
-        }
-    }
-
-    /// Prints one row for each topic. Errors, gaps and omissions were printed when they were found.
-    pub fn print(&self, json: bool, output: &mut Output) -> io::Result<()> {
-        if json {
-            return output.json(self);
-        }
-        let mut table = Table::new(["TOPIC", ">PARTITIONS", ">COPIED", ">LAG", ">BEHIND", "STATE"]);
-        for topic in self.partitions.chunk_by(|one, other| one.topic == other.topic) {
-            let name = &topic[0].topic;
-            let state = if topic.iter().any(|partition| partition.error.is_some()) {
-                "stopped"
-            } else if self.gaps.iter().any(|gap| gap.topic == *name) {
-                "gap"
-            } else if topic.iter().all(|partition| partition.complete) {
-                "complete"
-            } else {
-                "incomplete"
-            };
-            let lag: Option<i64> = topic.iter().map(|partition| partition.lag).sum();
-            table.row([
-                name.to_string(),
-                topic.len().to_string(),
-                topic.iter().map(|partition| partition.records).sum::<u64>().to_string(),
-                lag.map(|lag| lag.to_string()).unwrap_or_default(),
-                topic.iter().filter_map(|partition| partition.lag_ms).max().map(lag_text).unwrap_or_default(),
-                state.to_owned(),
-            ]);
-        }
-        output.table(&table)?;
-        output.info(format_args!(
-            "copied {} ({}) and the offsets of {} in {}",
-            plural(self.records, "record"),
-            ByteSize(self.bytes),
-            plural(self.groups, "group"),
-            print_duration(std::time::Duration::from_millis(self.elapsed_ms)),
-        ));
-        Ok(())
-    }
-}
-
-/// A lag in whole seconds, rounded up.
-#[must_use]
-pub fn lag_text(lag_ms: i64) -> String {
-    match lag_ms.saturating_add(999) / 1_000 {
-        ..=0 => "0s".to_owned(),
-        seconds => print_duration(duration_of_ms(seconds * 1_000)),
     }
 }

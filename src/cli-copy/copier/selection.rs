@@ -7,25 +7,12 @@ pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// Brokers and their tools use such names. They are copied only if a pattern has the prefix too.
 const RESERVED_PREFIX: &str = "__";
 
-/// Declare it after other positional arguments.
-#[derive(Debug, Clone, Default, clap::Args)]
+/// Topic names in which `*` matches any text.
+#[derive(Debug, Clone, Default)]
 pub struct Selection {
-    /// Topics to copy, in which * matches any text; _schemas is always added [default: all that do not begin with __]
-    #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
+    /// If empty, all topics that do not begin with `__`.
     pub topics: Vec<String>,
-
-    /// Leave out these topics, in which * matches any text
-    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
     pub exclude: Vec<String>,
-}
-
-/// Parses a topic name in which `*` matches any text.
-pub fn parse_pattern(text: &str) -> Result<String, String> {
-    let name = TopicName::new(&text.replace('*', "x")).map_err(|error| error.to_string())?;
-    match name.is_internal() {
-        true => Err("a coordinator's topic cannot be copied; group offsets are copied without it".to_owned()),
-        false => Ok(text.to_owned()),
-    }
 }
 
 impl Selection {

@@ -34,7 +34,7 @@ use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 
 use crate::copier::{
-    Checkpoint, Cut, Description, Fault, Gap, Omission, Position, Prepared, Run, Selection, Target,
+    Checkpoint, Cut, Description, Fault, Gap, Notice, Omission, Position, Prepared, Run, Selection, Target,
 };
 
 #[derive(Debug, Clone)]
@@ -73,17 +73,16 @@ pub struct DirectoryTarget {
     store: Option<Store>,
     /// After a failed write, memory may be ahead of the disk, and only opening the directory again repairs that.
     failure: Option<String>,
-    on_notice: Box<dyn Fn(String) + Send>,
+    on_notice: Box<dyn Fn(Notice) + Send>,
 }
 
 impl DirectoryTarget {
-    /// Fails if `path` is neither empty nor a backup that can be continued. Writes nothing. `on_notice` is told of topics
-    /// that are renamed or removed.
+    /// Fails if `path` is neither empty nor a backup that can be continued. Writes nothing.
     pub fn new(
         disk: Arc<dyn Disk>,
         path: &Path,
         settings: Settings,
-        on_notice: impl Fn(String) + Send + 'static,
+        on_notice: impl Fn(Notice) + Send + 'static,
     ) -> anyhow::Result<Self> {
         opening::check(&disk, path)?;
         let on_notice = Box::new(on_notice);

@@ -16,7 +16,7 @@ use klamm_types::{Offset, TopicName, TopicPartition, random};
 use super::logs::Slot;
 use super::metadata;
 use super::store::{Store, partitions_of};
-use crate::copier::Cut;
+use crate::copier::{Cut, Notice};
 
 const TOPIC_NAME_BYTES_MAX: usize = 249;
 const READ_BYTES: usize = 1 << 20;
@@ -32,18 +32,14 @@ impl Store {
         let mut topic = self.topic(name)?.clone();
         topic.old_line.get_or_insert(line);
         self.move_topic(name, Some((&old_name, topic)))?;
-        self.notices.push(format!(
-            "topic {name} was recreated at the source; its old records are kept as {old_name}"
-        ));
+        self.notices.push(Notice::TopicRecreated { topic: name.to_owned(), kept_as: old_name });
         Ok(())
     }
 
     pub(super) fn bring_back(&mut self, old_name: &str, name: &str) -> anyhow::Result<()> {
         let topic = lists::Topic { old_line: None, ..self.topic(old_name)?.clone() };
         self.move_topic(old_name, Some((name, topic)))?;
-        self.notices.push(format!(
-            "the source's topic {name} has the ID of {old_name}, which is continued as {name}"
-        ));
+        self.notices.push(Notice::TopicReturned { topic: name.to_owned(), kept_as: old_name.to_owned() });
         Ok(())
     }
 
@@ -191,9 +187,7 @@ impl Store {
                 topic.old_line.iter_mut().flat_map(|line| &mut line.cut).for_each(|cut| cut.is_done = true);
             }
             self.update(catalog)?;
-            self.notices.push(format!(
-                "{from} is cut at offset {offset}; the records from there on are kept in {to}"
-            ));
+            self.notices.push(Notice::PartitionCut { partition: from, offset: offset.0, kept_in: to });
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use klamm_types::TopicPartition;
 
 use super::store::Store;
-use crate::copier::{Cut, CutCause, Description};
+use crate::copier::{Cut, CutCause, Description, Notice};
 use crate::losses;
 
 impl Store {
@@ -15,9 +15,9 @@ impl Store {
             let source_start = bounds.map_or(0, |bounds| bounds.start);
             let (gone, available): (Vec<_>, Vec<_>) =
                 self.losses(&partition)?.into_iter().partition(|lost| lost.end <= source_start);
-            self.notices.extend(gone.iter().map(|lost| {
-                format!("{}; the source no longer has them", losses::describe(&partition, lost))
-            }));
+            self.notices.extend(
+                gone.into_iter().map(|offsets| Notice::RecordsLost { partition: partition.clone(), offsets }),
+            );
             let Some(first) = available.first() else { continue };
             if self.settings.cuts_at_losses {
                 self.cut(&Cut {

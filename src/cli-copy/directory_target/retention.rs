@@ -7,7 +7,7 @@ use klamm_types::Offset;
 use super::Settings;
 use super::logs::Slot;
 use super::store::Store;
-use crate::copier::Description;
+use crate::copier::{Description, Notice};
 
 impl Settings {
     pub(super) fn keep_ms(&self) -> Option<i64> {
@@ -26,8 +26,7 @@ impl Store {
         });
         for name in expired.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
             self.move_topic(&name, None)?;
-            self.notices
-                .push(format!("topic {name} is removed: the source has not had it for longer than '--keep'"));
+            self.notices.push(Notice::TopicExpired { topic: name });
         }
         for (partition, bounds) in description.topics.iter().flat_map(|topic| topic.topic_partitions()) {
             if let Some(bounds) = bounds {

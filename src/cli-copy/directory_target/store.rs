@@ -16,7 +16,7 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::{Settings, metadata};
-use crate::copier::{Checkpoint, Description, Gap, OmissionKind};
+use crate::copier::{Checkpoint, Description, Gap, Notice, OmissionKind};
 
 /// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
 /// log yet, and their producers may turn to a served backup.
@@ -40,7 +40,7 @@ pub(super) struct Store {
     pub(super) unreported_gaps: Vec<Gap>,
     /// The partitions that are not continued, with the reasons.
     pub(super) stopped: BTreeMap<TopicPartition, String>,
-    pub(super) notices: Vec<String>,
+    pub(super) notices: Vec<Notice>,
 }
 
 impl Store {

@@ -4,7 +4,7 @@ use klamm_cli_base::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::store::Store;
-use crate::copier::{Description, OmissionKind, Topic};
+use crate::copier::{Description, Notice, OmissionKind, Topic};
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> anyhow::Result<()> {
@@ -27,7 +27,7 @@ impl Store {
             if copy.deleted_ms.is_none() && self.is_deleted(name, description) {
                 // The copier tells of a topic that vanishes between two of its rounds.
                 if is_first_round {
-                    self.notices.push(format!("topic {name} is no longer in the source; its copy is kept"));
+                    self.notices.push(Notice::TopicDeleted { topic: name.clone() });
                 }
                 copy.deleted_ms = Some(self.now_ms);
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::groups::requests::concurrently;
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Table, warn_directly};
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
 use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
@@ -21,7 +21,8 @@ use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
 use crate::cluster_target::access::Scope;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, OmissionKind, Report, Selection, Source, parse_pattern};
+use crate::copier::{self, OmissionKind, Report, Selection, Source};
+use crate::copying::{self, exit_of, parse_pattern};
 
 /// How long the source has to go without a write before its producers are taken to have stopped.
 const QUIET: Duration = Duration::from_secs(1);
@@ -111,7 +112,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             "give '--from SOURCE' for a planned promotion, which loses nothing, or '--force' if the source is lost",
         ));
     }
-    copier::block_on(async {
+    copying::block_on(async {
         let target = args.clusters.target(output).await?;
         let source = match args.clusters.source(&target, output).await {
             // Without the source's cluster ID, the mirrors of other sources could be taken for its own.
@@ -363,12 +364,17 @@ impl<'a> Promotion<'a> {
         patience: Duration,
         output: &mut Output,
     ) -> anyhow::Result<Report> {
-        let mut target =
-            MirrorTarget::new(self.target.clone(), TargetOptions::mirror(None, Scope::Nothing)).await?;
-        copier::copy(
+        let mut target = MirrorTarget::new(
+            self.target.clone(),
+            TargetOptions::mirror(None, Scope::Nothing),
+            warn_directly,
+        )
+        .await?;
+        copying::copy(
             Arc::clone(source) as Arc<dyn Source>,
             &mut target,
             &super::run::options(patience),
+            false,
             output,
         )
         .await
@@ -383,7 +389,7 @@ impl<'a> Promotion<'a> {
             // A mirror that follows only warns of a group that has members in the target.
             let lacks_group =
                 report.omissions.iter().any(|it| it.kind == OmissionKind::Group && !it.name.is_empty());
-            match report.exit(false) {
+            match exit_of(&report, false) {
                 _ if report.interrupted => return Err(Exit::Interrupted.into()),
                 Exit::Done if !lacks_group => {}
                 Exit::Damage if !lacks_group => exit = Exit::Damage,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, usage};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, warn_directly};
 use klamm_types::parse_duration;
 
 use super::fail_back::FailBack;
@@ -14,8 +14,9 @@ use super::target::MirrorTarget;
 use super::{Clusters, source_topics};
 use crate::cluster_source::ClusterSource;
 use crate::cluster_target::TargetOptions;
-use crate::cluster_target::access::{AccessArgs, Scope};
-use crate::copier::{self, CopyArgs, Options, Selection};
+use crate::cluster_target::access::Scope;
+use crate::copier::Options;
+use crate::copying::{self, AccessArgs, CopyArgs, SelectionArgs, exit_of, print_report};
 
 const INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// All partitions wait while a call to the target is retried for one of them. A mirror that follows gives up early, and
@@ -44,7 +45,7 @@ Examples:
 )]
 pub(super) struct Args {
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
 
     /// Copy what the source has now, and exit
     #[arg(long)]
@@ -90,7 +91,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.interval < INTERVAL_MIN {
         return Err(usage("'--interval' must be at least 100ms"));
     }
-    copier::block_on(async {
+    let selection = args.selection.selection();
+    copying::block_on(async {
         let target = args.clusters.target_with(output, |options| {
             if !args.once {
                 options.leader_timeout = Some(LEADER_TIMEOUT);
@@ -100,7 +102,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let target = target.await?;
         let source =
             args.clusters.source(&target, output).await?.ok_or_else(|| usage("'--from' is required"))?;
-        if args.selection.topics.is_empty() && source_topics(&source, &args.selection).await?.is_empty() {
+        if selection.topics.is_empty() && source_topics(&source, &selection).await?.is_empty() {
             let message = "the source has no topics to copy; '--from' is the source, and '-b' the target";
             if args.once {
                 bail!(message);
@@ -108,7 +110,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output.warn(message);
         }
         let fail_back = match args.fail_back {
-            true => FailBack::plan((&target, &source), &args.selection).await?,
+            true => FailBack::plan((&target, &source), &selection).await?,
             false => FailBack::default(),
         };
         if fail_back.needs_consent() && !args.execute {
@@ -120,30 +122,31 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             );
         }
         let options = Options {
-            args: args.copy.clone(),
+            bytes_per_second_max: args.copy.bytes_per_second_max(),
             follow: (!args.once).then_some(args.interval),
             cuts_diverged: args.cut || args.fail_back,
             ..options(source.options().api_timeout)
         };
         let scope = args.access.scope(&args.selection);
         let mut target =
-            MirrorTarget::new(target, TargetOptions::mirror(args.replication_factor, scope)).await?;
+            MirrorTarget::new(target, TargetOptions::mirror(args.replication_factor, scope), warn_directly)
+                .await?;
         if options.cuts_diverged {
             target.save_to(args.save_to.clone());
         }
         target.fail_back(fail_back);
-        let source = ClusterSource::new(source, args.selection.clone());
+        let source = ClusterSource::new(source, selection);
         let source = if scope == Scope::Nothing { source.without_access() } else { source };
-        let report = copier::copy(Arc::new(source), &mut target, &options, output).await?;
-        report.print(args.copy.json, output)?;
-        Ok(report.exit(!args.once))
+        let report = copying::copy(Arc::new(source), &mut target, &options, args.copy.json, output).await?;
+        print_report(&report, args.copy.json, output)?;
+        Ok(exit_of(&report, !args.once))
     })
 }
 
 /// For one round that cuts nothing.
 pub(super) fn options(patience: Duration) -> Options {
     Options {
-        args: CopyArgs::default(),
+        bytes_per_second_max: None,
         follow: None,
         follows_start: true,
         cuts_diverged: false,

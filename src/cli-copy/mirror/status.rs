@@ -13,7 +13,8 @@ use serde::Serialize;
 
 use super::{Clusters, copies, unmirrored};
 use crate::cluster_target::{last_batches, settings};
-use crate::copier::{Bounds, LastBatch, Selection, lag_text, parse_pattern};
+use crate::copier::{Bounds, LastBatch, Selection};
+use crate::copying::{lag_text, parse_pattern};
 
 const DIVERGED: &str =
     "as after an unclean leader election; 'klamm mirror run --cut' saves and cuts what the source has lost";

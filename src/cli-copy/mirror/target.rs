@@ -4,20 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use klamm_cli_base::exit::in_one_line;
-use klamm_cli_base::output::warn_directly;
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors};
 use klamm_client::{Assignment, BrokerError, ClientError, Cluster};
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
-use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Boxed, Offset, TopicName, TopicPartition, Uuid};
 
 use super::fail_back::{Demotion, FailBack};
 use super::saved::{SaveDirectory, Saved};
 use crate::cluster_target::groups::{self, Existing};
 use crate::cluster_target::{ClusterTarget, TargetOptions, is_copy_of};
 use crate::copier::{
-    Checkpoint, Cut, CutCause, Description, Fault, Omission, Position, Prepared, Run, Target,
+    Checkpoint, Cut, CutCause, Description, Fault, Notice, Omission, Position, Prepared,
+    ReopenedTransactions, Run, Target,
 };
 
 pub(super) struct MirrorTarget {
@@ -29,6 +29,7 @@ pub(super) struct MirrorTarget {
     fail_back: FailBack,
     /// The offsets at which the partitions of demoted topics still have to be cut.
     uncut: BTreeMap<TopicPartition, i64>,
+    on_notice: Box<dyn Fn(Notice) + Send + Sync>,
 }
 
 fn is_promoted(topic: &MirrorTopic) -> bool {
@@ -36,16 +37,19 @@ fn is_promoted(topic: &MirrorTopic) -> bool {
 }
 
 impl MirrorTarget {
-    pub(super) async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
-        let (inner, mirrors) =
-            (ClusterTarget::new(cluster.clone(), options).await?, Mirrors::new(cluster.clone()));
+    pub(super) async fn new(
+        cluster: Cluster,
+        options: TargetOptions,
+        on_notice: impl Fn(Notice) + Send + Sync + 'static,
+    ) -> Result<Self, ClientError> {
         Ok(Self {
-            inner,
+            inner: ClusterTarget::new(cluster.clone(), options).await?,
+            mirrors: Mirrors::new(cluster.clone()),
             cluster,
-            mirrors,
             saved: None,
             fail_back: FailBack::default(),
             uncut: BTreeMap::new(),
+            on_notice: Box::new(on_notice),
         })
     }
 
@@ -87,18 +91,11 @@ impl MirrorTarget {
     async fn demote(&mut self) -> anyhow::Result<()> {
         if let Some(saved) = self.saved.as_ref().filter(|_| !self.fail_back.groups.is_empty()) {
             let file = saved.save_groups(&self.fail_back.groups)?;
-            warn_directly(format_args!(
-                "the offsets of {} are saved before they change; 'klamm groups reset GROUP --from-file {}' reads them",
-                plural(self.fail_back.groups.len(), "group"),
-                file.display()
-            ));
+            (self.on_notice)(Notice::GroupsSaved { groups: self.fail_back.groups.len(), file });
             for omission in
                 groups::commit(&self.cluster, self.fail_back.rewound_groups(), Existing::Replace).await
             {
-                warn_directly(format_args!(
-                    "group {} keeps offsets beyond the cut: {}",
-                    omission.name, omission.reason
-                ));
+                (self.on_notice)(Notice::GroupNotRewound(omission));
             }
             self.fail_back.groups.clear();
         }
@@ -118,10 +115,8 @@ impl MirrorTarget {
         );
         let extra = self.uncut.range(first..=TopicPartition::new(topic.name.clone(), i32::MAX));
         for (partition, offset) in extra {
-            if let Err(fault) = self.save_and_cut(partition, topic.id, *offset).await {
-                warn_directly(format_args!(
-                    "{partition} is not in the source, and keeps its records: {fault}"
-                ));
+            if let Err(error) = self.save_and_cut(partition, topic.id, *offset).await {
+                (self.on_notice)(Notice::PartitionNotCut { partition: partition.clone(), error });
             }
         }
     }
@@ -232,12 +227,11 @@ impl MirrorTarget {
         let saved =
             saved.map_err(|error| Fault::Permanent(format!("nothing is cut: {}", in_one_line(&error))))?;
         if saved.has_batches {
-            warn_directly(format_args!(
-                "{partition}: offsets {start} to {} are saved before they are cut; 'klamm consume {} -d {}' reads them",
-                end - 1,
-                partition.topic,
-                saved.directory.display()
-            ));
+            (self.on_notice)(Notice::RecordsSaved {
+                partition: partition.clone(),
+                offsets: start..end,
+                directory: saved.directory.clone(),
+            });
         }
         Ok(Some(saved))
     }
@@ -264,15 +258,14 @@ impl MirrorTarget {
             start_epoch: None,
             end: Some(log.end.0),
         };
-        let what =
-            format!("{} from offset {start} on, whose commit is cut", plural(reopened.len(), "transaction"));
+        let transactions = ReopenedTransactions { count: reopened.len(), first_offset: start };
         directory.add_transactions(&self.cluster, assignment, &reopened, saved).await.map_err(|error| {
             let why = in_one_line(&error);
             Fault::Permanent(format!(
-                "cannot save {what}: {why}; 'klamm consume --uncommitted' still reads the records"
+                "cannot save {transactions}: {why}; 'klamm consume --uncommitted' still reads the records"
             ))
         })?;
-        warn_directly(format_args!("{partition}: also saved {what}"));
+        (self.on_notice)(Notice::TransactionsSaved { partition: partition.clone(), transactions });
         Ok(())
     }
 

@@ -1,15 +1,14 @@
-//! The progress bar, the totals and the throttle that the writers of all partitions share.
+//! The totals and the throttle that the writers of all partitions share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use indicatif::ProgressBar;
-use klamm_types::{ByteSize, Clock};
+use klamm_types::Clock;
 
 use crate::throttle::Throttle;
 
 pub struct Meter {
-    bar: ProgressBar,
+    on_read: Box<dyn Fn(u64) + Send + Sync>,
     clock: Arc<dyn Clock>,
     throttle: Throttle,
     records: AtomicU64,
@@ -17,10 +16,19 @@ pub struct Meter {
 }
 
 impl Meter {
-    pub fn new(bar: ProgressBar, clock: Arc<dyn Clock>, bytes_per_second: Option<ByteSize>) -> Arc<Self> {
-        let (records, bytes) = Default::default();
-        let throttle = Throttle::new(bytes_per_second.map(|rate| rate.0));
-        Arc::new(Self { bar, clock, throttle, records, bytes })
+    /// `on_read` gets the size of the stored batches that were read since its last call.
+    pub fn new(
+        clock: Arc<dyn Clock>,
+        bytes_per_second_max: Option<u64>,
+        on_read: impl Fn(u64) + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            on_read: Box::new(on_read),
+            clock,
+            throttle: Throttle::new(bytes_per_second_max),
+            records: AtomicU64::new(0),
+            bytes: AtomicU64::new(0),
+        })
     }
 
     pub(super) async fn admit(&self, bytes: usize) {
@@ -32,7 +40,7 @@ impl Meter {
     }
 
     pub(super) fn count_read(&self, bytes: u64) {
-        self.bar.inc(bytes);
+        (self.on_read)(bytes);
     }
 
     pub(super) fn count_written(&self, records: i64, bytes: usize) {
@@ -40,9 +48,11 @@ impl Meter {
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
-    /// Removes the bar, and returns the records and the bytes that were written.
-    pub fn finish(&self) -> (u64, u64) {
-        self.bar.finish_and_clear();
-        (self.records.load(Ordering::Relaxed), self.bytes.load(Ordering::Relaxed))
+    pub fn records_written(&self) -> u64 {
+        self.records.load(Ordering::Relaxed)
+    }
+
+    pub fn bytes_written(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
     }
 }

@@ -16,7 +16,8 @@ use super::plan::{Action, Plan, Step};
 use crate::cluster_target::ClusterTarget;
 use crate::cluster_target::access::Access;
 use crate::cluster_target::groups::{self, Existing};
-use crate::copier::{self, Group, Omission, OmissionKind, Options};
+use crate::copier::{Group, Omission, OmissionKind, Options};
+use crate::copying;
 use crate::directory_source::{self, DirectorySource, StoredTopic, merged_groups};
 use crate::producing_target::{Meter, Produced, ProducingTarget};
 
@@ -167,13 +168,13 @@ impl<'a> Execution<'a> {
             Arc::new(DirectorySource::new(self.plan.cluster_id.clone(), cluster.clock().now_ms(), &topics));
         let mut target = ClusterTarget::new(cluster.clone(), self.plan.options.clone()).await?;
         let options = Options {
-            args: self.args.copy.clone(),
+            bytes_per_second_max: self.args.copy.bytes_per_second_max(),
             follows_start: true,
             divergence_remedy: "the topic was restored from another backup, so delete it in the target",
             patience: cluster.options().api_timeout,
             ..Options::default()
         };
-        let report = copier::copy(source.clone(), &mut target, &options, self.output).await?;
+        let report = copying::copy(source.clone(), &mut target, &options, false, self.output).await?;
         let outcome = &mut self.outcome;
         (outcome.records, outcome.bytes, outcome.is_interrupted) =
             (report.records, report.bytes, report.interrupted);
@@ -244,7 +245,11 @@ impl<'a> Execution<'a> {
     async fn produce(&mut self, target: &ProducingTarget) -> Vec<(TopicName, Produced)> {
         let steps = self.steps(Action::writes_records);
         let bar = self.output.progress_bytes(steps.iter().map(|step| step.bytes).sum(), "restoring");
-        let meter = Meter::new(bar, Arc::clone(self.plan.cluster.clock()), self.args.copy.throttle);
+        let meter =
+            Meter::new(Arc::clone(self.plan.cluster.clock()), self.args.copy.bytes_per_second_max(), {
+                let bar = bar.clone();
+                move |bytes| bar.inc(bytes)
+            });
         let outcomes = concurrently(steps.into_iter().cloned(), |step| {
             let (target, meter) = (target.clone(), Arc::clone(&meter));
             async move {
@@ -258,7 +263,9 @@ impl<'a> Execution<'a> {
             }
         });
         let outcomes = outcomes.await;
-        (self.outcome.records, self.outcome.bytes) = meter.finish();
+        bar.finish_and_clear();
+        self.outcome.records = meter.records_written();
+        self.outcome.bytes = meter.bytes_written();
         let mut complete = Vec::new();
         for (produced, name) in outcomes {
             match produced {

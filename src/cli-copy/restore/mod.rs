@@ -15,8 +15,7 @@ use klamm_cli_base::output::Output;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_time};
 use plan::Plan;
 
-use crate::cluster_target::access::AccessArgs;
-use crate::copier::{CopyArgs, Selection};
+use crate::copying::{AccessArgs, CopyArgs, SelectionArgs};
 use crate::directory_source::{self, Choice};
 
 const WORKER_THREADS: usize = 2;
@@ -40,7 +39,7 @@ pub struct Args {
     directory: PathBuf,
 
     #[command(flatten)]
-    selection: Selection,
+    selection: SelectionArgs,
 
     /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
@@ -118,7 +117,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let choice = Choice { selection: &args.selection, run: args.run, until_ms: args.until };
+    let choice = Choice { selection: &args.selection.selection(), run: args.run, until_ms: args.until };
     let contents = directory_source::open(&args.directory, choice)?;
     // Unlike a short command, a restore waits for an election.
     let is_limited = args.connection.timeout.is_given;

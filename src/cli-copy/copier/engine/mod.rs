@@ -6,17 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::exit::{Exit, in_one_line};
-use klamm_cli_base::output::Output;
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, plural, print_duration};
+use klamm_types::{Boxed, Clock, SystemClock, TopicName, TopicPartition};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::fetcher::{Delivery, Fetchers};
 use super::partitions::{Partition, Partitions, State};
-use super::progress::{Level, REDRAW, Screen};
 use super::{
-    Bounds, Checkpoint, Description, Fault, Gap, Omission, Options, Report, Source, Target, signals,
+    Bounds, Checkpoint, Description, Event, Fault, Gap, Observer, Omission, Options, PartitionEvent, Report,
+    Source, Status, Target,
 };
 
 /// The pause before a round that failed is tried again.
@@ -24,23 +22,34 @@ const RETRY: Duration = Duration::from_millis(500);
 /// A transient fault is mentioned once it has lasted this long.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// Copies until the target has what the source had at the start or, when following, until a signal arrives or every
-/// partition has stopped or been promoted. Errors of single partitions, gaps and omissions are printed, and are in the report.
+/// How a copy is asked to end. In both cases it commits what it has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stop {
+    Interrupt,
+    /// The regular end of a copy that follows its source. It interrupts any other.
+    Terminate,
+}
+
+/// Copies until the target has what the source had at the start or, when following, until every partition has stopped or
+/// been promoted; or until `stop` resolves. Errors of single partitions, gaps and omissions go to `observer` when they are
+/// found, and are in the report.
 pub async fn copy(
     source: Arc<dyn Source>,
     target: &mut dyn Target,
     options: &Options,
-    output: &mut Output,
+    observer: &mut dyn Observer,
+    stop: Boxed<'_, Stop>,
 ) -> anyhow::Result<Report> {
     let clock: Arc<dyn Clock> = SystemClock::new();
-    let throttle = options.args.throttle.map(|rate| rate.0);
-    let (fetchers, deliveries) = Fetchers::new(Arc::clone(&source), Arc::clone(&clock), throttle);
+
+    let (fetchers, deliveries) =
+        Fetchers::new(Arc::clone(&source), Arc::clone(&clock), options.bytes_per_second_max);
     let mut engine = Engine {
         source,
         target,
         options,
         clock,
-        screen: Screen::new(output),
+        observer,
         fetchers,
         partitions: Partitions::default(),
         promoted: BTreeSet::new(),
@@ -51,7 +60,7 @@ pub async fn copy(
         has_caught_up: false,
         totals: Totals::default(),
     };
-    engine.run(deliveries).await
+    engine.run(deliveries, stop).await
 }
 
 struct Engine<'a> {
@@ -59,13 +68,13 @@ struct Engine<'a> {
     target: &'a mut dyn Target,
     options: &'a Options,
     clock: Arc<dyn Clock>,
-    screen: Screen<'a>,
+    observer: &'a mut dyn Observer,
     fetchers: Fetchers,
     partitions: Partitions,
     promoted: BTreeSet<TopicName>,
     round: Option<Round>,
     next_round_at: Option<Duration>,
-    /// Since when rounds have failed to begin or to commit, and whether that has been said.
+    /// Since when rounds have failed to begin or to commit, and whether that has been reported.
     failing_since: Option<Duration>,
     has_warned: bool,
     has_caught_up: bool,
@@ -91,8 +100,12 @@ struct Totals {
 }
 
 impl Engine<'_> {
-    async fn run(&mut self, mut deliveries: mpsc::UnboundedReceiver<Delivery>) -> anyhow::Result<Report> {
-        let (mut signal, mut describing) = (signals::first_signal()?, JoinSet::new());
+    async fn run(
+        &mut self,
+        mut deliveries: mpsc::UnboundedReceiver<Delivery>,
+        mut stop: Boxed<'_, Stop>,
+    ) -> anyhow::Result<Report> {
+        let mut describing = JoinSet::new();
         let clock = Arc::clone(&self.clock);
         let interrupted = loop {
             self.start_reading().await?;
@@ -108,12 +121,11 @@ impl Engine<'_> {
                 self.next_round_at = None;
                 describing.spawn(async move { source.describe().await });
             }
-            self.screen.flush();
-            self.screen.draw(&self.partitions, self.totals.bytes, clock.elapsed(), clock.now_ms());
-            let wake_at = self.wake_at(describing.is_empty());
+            let status_at = self.report_status();
+            let wake_at = self.wake_at(describing.is_empty(), status_at);
             tokio::select! {
                 biased;
-                Some(exit) = signal.recv() => break exit == Exit::Interrupted || self.options.follow.is_none(),
+                stop = &mut stop => break stop == Stop::Interrupt || self.options.follow.is_none(),
                 Some(described) = describing.join_next() => self.begin_round(described?).await?,
                 Some(first) = deliveries.recv() => {
                     let queued = std::iter::from_fn(|| deliveries.try_recv().ok());
@@ -125,11 +137,26 @@ impl Engine<'_> {
         self.finish(interrupted).await
     }
 
-    fn wake_at(&self, may_describe: bool) -> Duration {
-        let redraw = (!self.screen.is_hidden()).then(|| self.clock.elapsed() + REDRAW);
+    /// Returns when the observer needs the next one.
+    fn report_status(&mut self) -> Option<Duration> {
+        let elapsed = self.clock.elapsed();
+        let status = Status {
+            bytes: self.totals.bytes,
+            elapsed,
+            partitions: &self.partitions,
+            now_ms: self.clock.now_ms(),
+        };
+        self.observer.status(&status).map(|interval| elapsed + interval)
+    }
+
+    fn report_skipped(&mut self, omissions: &[Omission]) {
+        omissions.iter().for_each(|omission| self.observer.event(Event::Skipped(omission)));
+    }
+
+    fn wake_at(&self, may_describe: bool, status_at: Option<Duration>) -> Duration {
         let partitions = self.partitions.all.values().filter_map(Partition::due_at);
         let round = self.next_round_at.filter(|_| may_describe);
-        partitions.chain(round).chain(redraw).min().unwrap_or(Duration::MAX)
+        partitions.chain(round).chain(status_at).min().unwrap_or(Duration::MAX)
     }
 
     /// Whether nothing more can be copied in this round.
@@ -163,8 +190,8 @@ impl Engine<'_> {
         };
         (self.failing_since, self.has_warned) = (None, false);
         self.next_round_at = self.options.follow.map(|interval| self.clock.elapsed() + interval);
-        self.screen.list(&description.omissions);
-        self.screen.list(&prepared.omissions);
+        self.report_skipped(&description.omissions);
+        self.report_skipped(&prepared.omissions);
         self.forget_replaced_topics(&description);
         self.leave_promoted(&mut description, prepared.promoted.into_iter().collect());
         let refused: BTreeMap<TopicName, Fault> = prepared.refused.into_iter().collect();
@@ -192,10 +219,7 @@ impl Engine<'_> {
                     continue;
                 }
                 Some(_) => {}
-                None => self.screen.say(
-                    Level::Warning,
-                    format_args!("topic {} is no longer in the source; its copy is kept", old.name),
-                ),
+                None => self.observer.event(Event::TopicDeleted(&old.name)),
             }
             replaced.push(&old.name);
         }
@@ -204,8 +228,7 @@ impl Engine<'_> {
 
     fn leave_promoted(&mut self, description: &mut Description, promoted: BTreeSet<TopicName>) {
         for topic in promoted.difference(&self.promoted) {
-            self.screen
-                .say(Level::Info, format_args!("topic {topic} has been promoted, and is no longer copied"));
+            self.observer.event(Event::TopicPromoted(topic));
         }
         description.topics.retain(|topic| !promoted.contains(&topic.name));
         self.partitions.all.retain(|name, _| !promoted.contains(&name.topic));
@@ -220,7 +243,7 @@ impl Engine<'_> {
             return Err(error);
         }
         if lasted >= QUIET && !std::mem::replace(&mut self.has_warned, true) {
-            self.screen.say(Level::Warning, format_args!("{}; retrying", in_one_line(&error)));
+            self.observer.event(Event::Retrying(&error));
         }
         Ok(())
     }
@@ -235,25 +258,20 @@ impl Engine<'_> {
         let report = match self.commit(false, false).await {
             Ok(report) => report,
             Err(error) if Fault::is_transient(&error) => {
-                let why = in_one_line(&error);
-                self.screen.say(Level::Warning, format_args!("a round is not committed: {why}; retrying"));
+                self.observer.event(Event::RoundNotCommitted(&error));
                 return Ok(());
             }
             Err(error) => return Err(error),
         };
         if report.complete && !std::mem::replace(&mut self.has_caught_up, true) {
-            let (partitions, elapsed) = (plural(report.partitions.len(), "partition"), self.clock.elapsed());
-            let elapsed = print_duration(Duration::from_secs(elapsed.as_secs().max(1)));
-            self.screen.say(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
+            let partitions = report.partitions.len();
+            self.observer.event(Event::CaughtUp { partitions, elapsed: self.clock.elapsed() });
         }
-        if self.options.args.json {
-            self.screen.json(&report)?;
-        }
-        Ok(())
+        Ok(self.observer.round_committed(&report)?)
     }
 
     async fn finish(&mut self, interrupted: bool) -> anyhow::Result<Report> {
-        self.screen.flush();
+        self.report_status();
         self.failing_since = None;
         loop {
             match self.commit(true, interrupted).await {
@@ -283,7 +301,7 @@ impl Engine<'_> {
         };
         let checkpoint = Checkpoint { description, report, is_last };
         let omissions = self.target.commit(&checkpoint).await?;
-        self.screen.list(&omissions);
+        self.report_skipped(&omissions);
         let mut report = checkpoint.report;
         report.omissions.extend(omissions);
         report.elapsed_ms = self.clock.elapsed_ms().unsigned_abs();
@@ -299,7 +317,7 @@ impl Engine<'_> {
             (State::Refused(before), Some(Fault::Permanent(why))) if before == why => return,
             (_, Some(Fault::Permanent(why))) => {
                 partition.set_state(State::Refused(why.clone()));
-                return self.screen.say_of(name, Level::Error, why.clone());
+                return self.observer.event(Event::Partition(name, PartitionEvent::Rejected(why)));
             }
             (State::Stopped(_), _) => return,
             (_, Some(Fault::Transient(why))) => why.as_str(),

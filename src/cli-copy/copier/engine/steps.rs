@@ -7,11 +7,12 @@ use klamm_cli_base::exit::in_one_line;
 use klamm_types::{TopicName, TopicPartition, print_duration};
 
 use super::{Engine, QUIET};
-use crate::copier::fetcher::{Delivery, Event};
+use crate::copier::fetcher::{Delivery, Update};
 use crate::copier::partitions::{Partition, State, Tombstones};
-use crate::copier::progress::Level;
 use crate::copier::reading::{Reading, Step};
-use crate::copier::{Cut, CutCause, Fault, Omission, OmissionKind, Run};
+use crate::copier::{
+    Cut, CutCause, Divergence, Event, Fault, MissedTombstones, Omission, OmissionKind, PartitionEvent, Run,
+};
 
 impl Engine<'_> {
     /// Asks the target for the positions of the partitions whose pause is over, and reads from there.
@@ -48,33 +49,33 @@ impl Engine<'_> {
     pub(super) async fn take(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
         let (mut together, mut taken) = (Vec::new(), BTreeSet::new());
         for delivery in deliveries {
-            if delivery.events.iter().any(|event| taken.contains(&event.partition)) {
+            if delivery.updates.iter().any(|update| taken.contains(&update.partition)) {
                 self.take_together(std::mem::take(&mut together)).await?;
                 taken.clear();
             }
-            taken.extend(delivery.events.iter().map(|event| event.partition.clone()));
+            taken.extend(delivery.updates.iter().map(|update| update.partition.clone()));
             together.push(delivery);
         }
         self.take_together(together).await
     }
 
     async fn take_together(&mut self, deliveries: Vec<Delivery>) -> anyhow::Result<()> {
-        let all = deliveries.iter().flat_map(|delivery| &delivery.events);
-        let events: Vec<&Event> = all.filter(|event| event.is_current()).collect();
-        let runs: Vec<Run> = events.iter().filter_map(|event| run_of(event).cloned()).collect();
+        let all = deliveries.iter().flat_map(|delivery| &delivery.updates);
+        let updates: Vec<&Update> = all.filter(|update| update.is_current()).collect();
+        let runs: Vec<Run> = updates.iter().filter_map(|update| run_of(update).cloned()).collect();
         let written =
             if runs.is_empty() { Vec::new() } else { for_each(runs.len(), self.target.write(&runs).await)? };
         let mut written = written.into_iter();
-        for event in events {
-            if let Some(run) = run_of(event) {
+        for update in updates {
+            if let Some(run) = run_of(update) {
                 // A write that seems to have failed may have moved the end over the gap.
                 self.note_gap(run);
                 if let Some(Err(fault)) = written.next() {
-                    self.fail(&event.partition, fault);
+                    self.fail(&update.partition, fault);
                 }
             }
-            if event.is_current() {
-                self.take_step(&event.partition, &event.step).await;
+            if update.is_current() {
+                self.take_step(&update.partition, &update.step).await;
             }
         }
         Ok(())
@@ -82,7 +83,7 @@ impl Engine<'_> {
 
     fn note_gap(&mut self, run: &Run) {
         let Some(gap) = run.gap.as_ref().filter(|gap| !self.totals.gaps.contains(gap)) else { return };
-        self.screen.say(Level::Error, gap);
+        self.observer.event(Event::Gap(gap));
         self.totals.gaps.push(gap.clone());
     }
 
@@ -95,7 +96,7 @@ impl Engine<'_> {
                 let had_warned = partition.has_warned;
                 partition.advance(progress, self.options.follows_start, self.clock.now_ms());
                 if had_warned && !partition.has_warned {
-                    self.screen.say_of(name, Level::Info, "copying again".to_owned());
+                    self.observer.event(Event::Partition(name, PartitionEvent::Resumed));
                 }
             }
             Step::Diverged { cut, end } => self.diverge(cut, *end).await,
@@ -106,19 +107,15 @@ impl Engine<'_> {
     }
 
     async fn diverge(&mut self, cut: &Cut, end: i64) {
-        let lost = format!(
-            "the source's log has diverged from the copy, as after an unclean leader election: it no longer has the \
-             copy's records at offsets {} to {}",
-            cut.offset,
-            end - 1
-        );
-        let outcome = match self.options.cuts_diverged {
-            true => self.target.cut(cut).await,
-            false => Err(Fault::Permanent(format!("{lost}; {}", self.options.divergence_remedy))),
+        let divergence = Divergence { from: cut.offset, to: end };
+        let outcome = if self.options.cuts_diverged {
+            self.target.cut(cut).await
+        } else {
+            Err(Fault::Permanent(format!("{divergence}; {}", self.options.divergence_remedy)))
         };
         self.restart(&cut.partition);
         match outcome {
-            Ok(()) => self.screen.say_of(&cut.partition, Level::Warning, format!("{lost}, which are cut")),
+            Ok(()) => self.observer.event(Event::Partition(&cut.partition, PartitionEvent::Cut(divergence))),
             Err(fault) => self.fail(&cut.partition, fault),
         }
     }
@@ -143,24 +140,20 @@ impl Engine<'_> {
     }
 
     async fn miss_tombstones(&mut self, name: &TopicPartition, offset: i64) {
-        let why = format!(
-            "the source has compacted its records from offset {offset} on, and the copy was behind for longer than \
-             delete.retention.ms"
-        );
+        let missed = MissedTombstones { offset };
         self.restart(name);
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
         if !self.options.recopies_compacted {
             partition.tombstones = Tombstones::IgnoredUntilComplete;
-            let omission = Omission::warning(OmissionKind::Tombstones, name, why);
-            self.screen.list(std::slice::from_ref(&omission));
+            let omission = Omission::warning(OmissionKind::Tombstones, name, missed);
+            self.observer.event(Event::Skipped(&omission));
             return self.totals.omissions.push(omission);
         }
         let (offset, cause) = (partition.lowest_start(), CutCause::MissedTombstones);
         match self.target.cut(&Cut { partition: name.clone(), offset, leader_epoch: None, cause }).await {
             Ok(()) => {
                 partition.begin_again();
-                let message = format!("{why}, so it may lack tombstones; the partition is copied again");
-                self.screen.say_of(name, Level::Warning, message);
+                self.observer.event(Event::Partition(name, PartitionEvent::Recopied(missed)));
             }
             Err(fault) => self.fail(name, fault),
         }
@@ -180,7 +173,7 @@ impl Engine<'_> {
                 let lasted = partition.back_off(self.clock.elapsed());
                 if self.options.follow.is_some() || lasted < self.options.patience {
                     if lasted >= QUIET && !std::mem::replace(&mut partition.has_warned, true) {
-                        self.screen.say_of(name, Level::Warning, format!("{why}; retrying"));
+                        self.observer.event(Event::Partition(name, PartitionEvent::Retrying(&why)));
                     }
                     return;
                 }
@@ -188,12 +181,12 @@ impl Engine<'_> {
             }
         };
         partition.set_state(State::Stopped(why.clone()));
-        self.screen.say_of(name, Level::Error, format!("stopped: {why}"));
+        self.observer.event(Event::Partition(name, PartitionEvent::Stopped(&why)));
     }
 }
 
-fn run_of(event: &Event) -> Option<&Run> {
-    if let Step::Progress(progress) = &event.step { progress.run.as_ref() } else { None }
+fn run_of(update: &Update) -> Option<&Run> {
+    if let Step::Progress(progress) = &update.step { progress.run.as_ref() } else { None }
 }
 
 /// Turns the transient error of a whole call into a fault for each of its `count` partitions.

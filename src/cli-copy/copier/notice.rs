@@ -1,0 +1,127 @@
+//! What a target reports that it has done on its own: it has renamed, removed, cut or saved something.
+
+use std::fmt;
+use std::ops::Range;
+use std::path::PathBuf;
+
+use klamm_types::{TopicPartition, plural};
+
+use super::{Fault, Omission};
+use crate::losses;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Notice {
+    /// A backup's source has deleted the topic since the last run.
+    TopicDeleted {
+        topic: String,
+    },
+    TopicRecreated {
+        topic: String,
+        kept_as: String,
+    },
+    /// The source has a topic with the ID of one that had been replaced.
+    TopicReturned {
+        topic: String,
+        kept_as: String,
+    },
+    /// Removed by [`crate::directory_target::Settings::keep`].
+    TopicExpired {
+        topic: String,
+    },
+    PartitionCut {
+        partition: TopicPartition,
+        offset: i64,
+        kept_in: TopicPartition,
+    },
+    /// A repair has dropped records that the source no longer has.
+    RecordsLost {
+        partition: TopicPartition,
+        offsets: Range<i64>,
+    },
+    /// A mirror has saved records that it is about to cut.
+    RecordsSaved {
+        partition: TopicPartition,
+        offsets: Range<i64>,
+        directory: PathBuf,
+    },
+    TransactionsSaved {
+        partition: TopicPartition,
+        transactions: ReopenedTransactions,
+    },
+    /// A fail-back has saved group offsets that it is about to change.
+    GroupsSaved {
+        groups: usize,
+        file: PathBuf,
+    },
+    GroupNotRewound(Omission),
+    /// A fail-back could not cut a partition that only the target has.
+    PartitionNotCut {
+        partition: TopicPartition,
+        error: Fault,
+    },
+}
+
+impl fmt::Display for Notice {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TopicDeleted { topic } => {
+                write!(f, "topic {topic} is no longer in the source; its copy is kept")
+            }
+            Self::TopicRecreated { topic, kept_as } => {
+                write!(f, "topic {topic} was recreated at the source; its old records are kept as {kept_as}")
+            }
+            Self::TopicReturned { topic, kept_as } => {
+                write!(f, "the source's topic {topic} has the ID of {kept_as}, which is continued as {topic}")
+            }
+            Self::TopicExpired { topic } => {
+                write!(f, "topic {topic} is removed: the source has not had it for longer than '--keep'")
+            }
+            Self::PartitionCut { partition, offset, kept_in } => {
+                write!(
+                    f,
+                    "{partition} is cut at offset {offset}; the records from there on are kept in {kept_in}"
+                )
+            }
+            Self::RecordsLost { partition, offsets } => {
+                write!(f, "{}; the source no longer has them", losses::describe(partition, offsets))
+            }
+            Self::RecordsSaved { partition, offsets, directory } => write!(
+                f,
+                "{partition}: offsets {} to {} are saved before they are cut; 'klamm consume {} -d {}' reads them",
+                offsets.start,
+                offsets.end - 1,
+                partition.topic,
+                directory.display()
+            ),
+            Self::TransactionsSaved { partition, transactions } => {
+                write!(f, "{partition}: also saved {transactions}")
+            }
+            Self::GroupsSaved { groups, file } => write!(
+                f,
+                "the offsets of {} are saved before they change; 'klamm groups reset GROUP --from-file {}' reads them",
+                plural(groups, "group"),
+                file.display()
+            ),
+            Self::GroupNotRewound(group) => {
+                write!(f, "group {} keeps offsets beyond the cut: {}", group.name, group.reason)
+            }
+            Self::PartitionNotCut { partition, error } => {
+                write!(f, "{partition} is not in the source, and keeps its records: {error}")
+            }
+        }
+    }
+}
+
+/// Transactions whose commit markers a cut removes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReopenedTransactions {
+    pub count: usize,
+    pub first_offset: i64,
+}
+
+impl fmt::Display for ReopenedTransactions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let transactions = plural(self.count, "transaction");
+        write!(f, "{transactions} from offset {} on, whose commit is cut", self.first_offset)
+    }
+}

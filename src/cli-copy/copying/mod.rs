@@ -1,0 +1,36 @@
+//! Runs the copier for a command: with its arguments, messages, progress bars and signals.
+
+mod args;
+mod report;
+mod screen;
+mod signals;
+
+use std::sync::Arc;
+
+pub use args::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern};
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+pub use report::{exit_of, lag_text, print_report};
+use screen::Screen;
+pub use signals::block_on;
+
+use crate::copier::{self, Options, Report, Source, Stop, Target};
+
+/// Copies until the end or the first signal. With `json`, a copy that follows prints the report of each round.
+pub async fn copy(
+    source: Arc<dyn Source>,
+    target: &mut dyn Target,
+    options: &Options,
+    json: bool,
+    output: &mut Output,
+) -> anyhow::Result<Report> {
+    let mut signal = signals::first_signal()?;
+    let stop = Box::pin(async {
+        match signal.recv().await {
+            Some(Exit::Interrupted) => Stop::Interrupt,
+            Some(_) => Stop::Terminate,
+            None => std::future::pending().await,
+        }
+    });
+    copier::copy(source, target, options, &mut Screen::new(output, json), stop).await
+}

@@ -1,0 +1,194 @@
+//! What a copy shows while it runs: progress bars on a terminal, and messages above them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::time::Duration;
+
+use indicatif::{MultiProgress, ProgressBar};
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::format_partitions;
+use klamm_types::{ByteSize, TopicName, TopicPartition, plural, print_duration};
+
+use super::lag_text;
+use crate::copier::{Event, Notice, Observer, Omission, PartitionEvent, Report, Status};
+
+const REDRAW: Duration = Duration::from_millis(200);
+/// Only the topics with the most to copy get their own bars.
+const TOPIC_BARS_MAX: usize = 8;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Level {
+    Info,
+    Warning,
+    Error,
+}
+
+pub(super) struct Screen<'a> {
+    output: &'a mut Output,
+    json: bool,
+    lines: MultiProgress,
+    total: ProgressBar,
+    topics: Vec<ProgressBar>,
+    /// The time and the copied bytes of the last drawing, and the smoothed rate.
+    drawn_at: Duration,
+    drawn_bytes: u64,
+    bytes_per_second: f64,
+    /// Messages that wait for [`Self::flush`], so that a fault of many partitions takes one line.
+    pending: BTreeMap<(Level, String), Vec<TopicPartition>>,
+    listed: BTreeSet<Omission>,
+}
+
+impl<'a> Screen<'a> {
+    pub(super) fn new(output: &'a mut Output, json: bool) -> Self {
+        let lines = output.progress_lines();
+        let total = lines.add(Output::bar_of("{wide_bar} {percent:>3}% {msg}", ""));
+        Self {
+            output,
+            json,
+            lines,
+            total,
+            topics: Vec::new(),
+            drawn_at: Duration::ZERO,
+            drawn_bytes: 0,
+            bytes_per_second: 0.0,
+            pending: BTreeMap::new(),
+            listed: BTreeSet::new(),
+        }
+    }
+
+    fn say(&mut self, level: Level, message: impl std::fmt::Display) {
+        self.lines.suspend(|| match level {
+            Level::Info => self.output.info(message),
+            Level::Warning => self.output.warn(message),
+            Level::Error => self.output.error(message),
+        });
+    }
+
+    fn flush(&mut self) {
+        for ((level, message), partitions) in std::mem::take(&mut self.pending) {
+            let mut by_topic: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+            for one in &partitions {
+                by_topic.entry(one.topic.to_string()).or_default().push(one.partition);
+            }
+            match partitions.as_slice() {
+                [one] => self.say(level, format_args!("{one}: {message}")),
+                _ => self.say(level, format_args!("{}: {message}", format_partitions(&by_topic))),
+            }
+        }
+    }
+
+    fn draw(&mut self, status: &Status<'_>) {
+        let passed = status.elapsed.saturating_sub(self.drawn_at);
+        if passed < REDRAW {
+            return;
+        }
+        let rate = (status.bytes - self.drawn_bytes) as f64 / passed.as_secs_f64();
+        self.bytes_per_second += (rate - self.bytes_per_second) * passed.as_secs_f64().min(1.0);
+        self.drawn_at = status.elapsed;
+        self.drawn_bytes = status.bytes;
+        let (mut by_topic, mut lag_ms) = (BTreeMap::<&TopicName, (u64, u64)>::new(), 0);
+        for (name, partition) in status.partitions() {
+            let (done, left) = by_topic.entry(&name.topic).or_default();
+            *done += partition.offsets;
+            *left += partition.lag.map_or(0, i64::unsigned_abs);
+            lag_ms = lag_ms.max(partition.lag_ms.unwrap_or(0));
+        }
+        let (done, left) = by_topic.values().fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
+        let (size, rate) = (ByteSize(status.bytes), ByteSize(self.bytes_per_second as u64));
+        show(&self.total, done, left, format!("{size}, {rate}/s, lag {left} ({})", lag_text(lag_ms)));
+        let mut behind: Vec<_> = by_topic.into_iter().filter(|(_, (_, left))| *left > 0).collect();
+        behind.sort_by_key(|(_, (done, left))| std::cmp::Reverse(done + left));
+        behind.truncate(TOPIC_BARS_MAX);
+        for bar in self.topics.drain(behind.len().min(self.topics.len())..) {
+            self.lines.remove(&bar);
+        }
+        while self.topics.len() < behind.len() {
+            self.topics.push(self.lines.add(Output::bar_of("  {msg:30!} {wide_bar} {pos}/{len}", "")));
+        }
+        for (bar, (name, (done, left))) in self.topics.iter().zip(behind) {
+            show(bar, done, left, name.to_string());
+        }
+    }
+}
+
+impl Observer for Screen<'_> {
+    fn event(&mut self, event: Event<'_>) {
+        match event {
+            Event::Skipped(omission) => {
+                if self.listed.insert(omission.clone()) {
+                    self.say(if omission.is_failure { Level::Error } else { Level::Warning }, omission);
+                }
+            }
+            Event::Gap(gap) => self.say(Level::Error, gap),
+            Event::TopicDeleted(topic) => {
+                self.say(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() })
+            }
+            Event::TopicPromoted(topic) => {
+                self.say(
+                    Level::Info,
+                    format_args!("topic {topic} has been promoted, and is no longer copied"),
+                );
+            }
+            Event::Retrying(error) => {
+                self.say(Level::Warning, format_args!("{}; retrying", in_one_line(error)))
+            }
+            Event::RoundNotCommitted(error) => {
+                self.say(
+                    Level::Warning,
+                    format_args!("a round is not committed: {}; retrying", in_one_line(error)),
+                );
+            }
+            Event::CaughtUp { partitions, elapsed } => {
+                let partitions = plural(partitions, "partition");
+                let elapsed = print_duration(Duration::from_secs(elapsed.as_secs().max(1)));
+                self.say(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
+            }
+            Event::Partition(partition, event) => {
+                self.pending.entry(message_of(event)).or_default().push(partition.clone());
+            }
+        }
+    }
+
+    fn round_committed(&mut self, report: &Report) -> io::Result<()> {
+        if !self.json {
+            return Ok(());
+        }
+        self.lines.suspend(|| self.output.json(report).and_then(|()| self.output.flush_all()))
+    }
+
+    fn status(&mut self, status: &Status<'_>) -> Option<Duration> {
+        self.flush();
+        if self.lines.is_hidden() {
+            return None;
+        }
+        self.draw(status);
+        Some(REDRAW)
+    }
+}
+
+fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
+    match event {
+        PartitionEvent::Rejected(why) => (Level::Error, why.to_owned()),
+        PartitionEvent::Retrying(why) => (Level::Warning, format!("{why}; retrying")),
+        PartitionEvent::Resumed => (Level::Info, "copying again".to_owned()),
+        PartitionEvent::Stopped(why) => (Level::Error, format!("stopped: {why}")),
+        PartitionEvent::Cut(divergence) => (Level::Warning, format!("{divergence}, which are cut")),
+        PartitionEvent::Recopied(cause) => {
+            (Level::Warning, format!("{cause}, so it may lack tombstones; the partition is copied again"))
+        }
+    }
+}
+
+fn show(bar: &ProgressBar, done: u64, left: u64, message: String) {
+    bar.set_length(done + left);
+    bar.set_position(done);
+    bar.set_message(message);
+}
+
+impl Drop for Screen<'_> {
+    fn drop(&mut self) {
+        self.flush();
+        self.topics.iter().chain([&self.total]).for_each(ProgressBar::finish_and_clear);
+    }
+}
