@@ -2,7 +2,7 @@
 //! log directory.
 
 pub mod args;
-pub mod backup;
+pub use klamm_log_reader::backup;
 pub mod brokers;
 pub mod conditions;
 pub mod configs;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::Topic;
 use klamm_log_reader::LogReader;
+use klamm_log_reader::backup::Topic;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, NO_TIMESTAMP, batches};
 use klamm_storage::{DamageKind, Disk, StorageError};
 use klamm_types::{Offset, TopicPartition};

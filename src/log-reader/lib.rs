@@ -8,6 +8,7 @@
 //! [`GapDetector`] whether a gap is a loss. These three are defined in `storage`, because recovery and fetches use
 //! them too.
 
+pub mod backup;
 mod directory;
 pub mod inspect;
 mod log;

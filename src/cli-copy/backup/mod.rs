@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::backup::Backup;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, warn_directly};
+use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
 use klamm_storage::disk::raise_open_files_limit;
 use klamm_types::parse_duration;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::backup::Catalog;
 use klamm_cli_base::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
+use klamm_log_reader::backup::Catalog;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use parking_lot::Mutex;
@@ -24,8 +24,7 @@ pub(super) struct BackupSource {
 
 impl BackupSource {
     pub(super) fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog) -> Self {
-        let current =
-            catalog.topics.iter().filter(|(_, it)| it.old_line.is_none() && it.deleted_ms.is_none());
+        let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
         Self { source: ClusterSource::new(cluster.clone(), selection.clone()), cluster, known }

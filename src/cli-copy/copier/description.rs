@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use klamm_cli_base::backup::{Acl, Quota};
+pub use klamm_log_reader::backup::{Acl, Quota};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::backup::{self as lists, Backup, Catalog, Run};
 use klamm_cli_base::directory::Directory;
+use klamm_log_reader::backup::{self as lists, Backup, Catalog, Run};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::{Damage, DamageKind, PartitionDir, RealDisk, StorageError};
@@ -203,8 +203,7 @@ impl Reader<'_> {
         if self.run.number == 0 || is_cut || copied >= stored.logs.len() {
             return;
         }
-        let is_current = listed.old_line.is_none() && listed.deleted_ms.is_none();
-        let list = if is_current { &mut contents.defects } else { &mut contents.warnings };
+        let list = if listed.is_current() { &mut contents.defects } else { &mut contents.warnings };
         list.push(format!(
             "no run of the backup has copied topic {} to its end, so it may lack records and groups",
             stored.name()

@@ -11,8 +11,8 @@ use std::path::Path;
 
 use anyhow::bail;
 pub use committed::{CommittedRecords, Totals};
-use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
+use klamm_log_reader::backup::Backup;
 use klamm_storage::backup::Stage;
 use klamm_storage::{RealDisk, StorageError};
 use klamm_types::{TopicName, TopicPartition};

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, anyhow};
-use klamm_cli_base::backup::Backup;
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::groups::stored::{StoredGroup, StoredGroups};
 use klamm_cli_base::topics::TopicView;
 use klamm_log_reader::DirectoryReader;
+use klamm_log_reader::backup::Backup;
 use klamm_metadata::{ConfigResource, Image};
 use klamm_storage::RealDisk;
 use klamm_types::{TopicName, TopicPartition, Uuid};

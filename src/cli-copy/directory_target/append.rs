@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use anyhow::{Context as _, bail, ensure};
-use klamm_cli_base::backup::Gap;
+use klamm_log_reader::backup::Gap;
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::backup::gap_batches;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};

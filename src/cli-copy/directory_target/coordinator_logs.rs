@@ -9,10 +9,10 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_cli_base::backup::{Catalog, Group, Topic};
 use klamm_coordinator::share::ShareKey;
 use klamm_coordinator::share::state::{Change, State, StateRecord};
 use klamm_coordinator::{GroupRecord, group_partition};
+use klamm_log_reader::backup::{Catalog, Group, Topic};
 use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
 use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
 use klamm_protocol::messages::share_group_state_partition_metadata_key::ShareGroupStatePartitionMetadataKey;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::backup::{Catalog, Group, GroupOffset, Run};
+use klamm_log_reader::backup::{Catalog, Group, GroupOffset, Run};
 use klamm_types::TopicPartition;
 
 use crate::copier::{Description, GroupKind, OmissionKind};

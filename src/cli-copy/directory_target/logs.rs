@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use klamm_cli_base::backup::{Catalog, Run};
+use klamm_log_reader::backup::{Catalog, Run};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_storage::backup::{CATALOG_FILE, log_options};
 use klamm_storage::{

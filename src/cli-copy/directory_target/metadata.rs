@@ -7,8 +7,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::{Acl, Catalog, Quota, Topic};
 use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_log_reader::backup::{Acl, Catalog, Quota, Topic};
 use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
 use klamm_metadata::{ConfigResourceType, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::access_control_entry_record::AccessControlEntryRecord;

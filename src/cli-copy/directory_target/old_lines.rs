@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::{self as lists, Catalog, OldLine};
+use klamm_log_reader::backup::{self as lists, Catalog, OldLine};
 use klamm_record::batches;
 use klamm_storage::backup::CATALOG_FILE;
 use klamm_storage::dir_name_for_delete;

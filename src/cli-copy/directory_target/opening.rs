@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
-use klamm_cli_base::backup::{Backup, Catalog, Run};
+use klamm_log_reader::backup::{Backup, Catalog, Run};
 use klamm_storage::backup::{CATALOG_FILE, MARKER_FILE, Marker, Stage};
 use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
 use klamm_storage::disk::create_dir_durably;
@@ -151,7 +151,7 @@ fn gaps_since(run: &Run, catalog: &Catalog) -> Vec<Gap> {
     {
         let Ok(name) = TopicName::new(name) else { continue };
         let listed = run.catalog.topics.get(name.as_str()).map_or(&[][..], |then| &then.gaps);
-        let is_listed = |gap: &&klamm_cli_base::backup::Gap| {
+        let is_listed = |gap: &&klamm_log_reader::backup::Gap| {
             listed.iter().any(|then| (then.partition, then.found_ms) == (gap.partition, gap.found_ms))
         };
         gaps.extend(topic.gaps.iter().filter(|gap| !is_listed(gap)).map(|gap| Gap {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::{Offsets, Run};
+use klamm_log_reader::backup::{Offsets, Run};
 use klamm_storage::Disk;
 use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use klamm_cli_base::backup::{self as lists, Catalog};
+use klamm_log_reader::backup::{self as lists, Catalog};
 use klamm_storage::backup::{CATALOG_FILE, Marker};
 use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::{Disk, LogDirectory};

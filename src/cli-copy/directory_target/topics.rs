@@ -1,6 +1,6 @@
 //! Brings the catalog's topics in line with the source's. It only adds: what the source has deleted is marked and kept.
 
-use klamm_cli_base::backup as lists;
+use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::store::Store;

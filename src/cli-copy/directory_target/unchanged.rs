@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_cli_base::backup::{Backup, Catalog};
+use klamm_log_reader::backup::{Backup, Catalog};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResourceType, MetadataRecord};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches};

@@ -50,6 +50,13 @@ pub struct Topic {
     pub old_line: Option<OldLine>,
 }
 
+impl Topic {
+    /// Whether the source still had it, under this name, in the last run.
+    pub fn is_current(&self) -> bool {
+        self.old_line.is_none() && self.deleted_ms.is_none()
+    }
+}
+
 /// Offsets for which the log has empty batches, as when the source deleted them before they were copied.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Gap {

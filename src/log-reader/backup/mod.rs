@@ -5,16 +5,27 @@
 
 mod lists;
 
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::Context as _;
-use klamm_storage::Disk;
 use klamm_storage::backup::{CATALOG_FILE, Marker, parse_run_file_name, run_file_name};
 use klamm_storage::disk::read_small;
+use klamm_storage::{Disk, StorageError};
 pub use lists::{Acl, Catalog, Cut, Gap, Group, GroupOffset, Offsets, OldLine, Quota, Run, Topic};
 use serde::de::DeserializeOwned;
+use thiserror::Error;
+
+#[derive(Debug, Error)]
+pub enum BackupError {
+    #[error("{0}")]
+    Marker(#[from] StorageError),
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{} is damaged; take it from another copy of the backup: {source}", path.display())]
+    Damaged { path: PathBuf, source: serde_json::Error },
+}
 
 #[derive(Debug)]
 pub struct Backup {
@@ -33,15 +44,18 @@ pub struct Piece {
 
 impl Backup {
     /// `None` if the directory is not a backup.
-    pub fn open(disk: Arc<dyn Disk>, path: &Path) -> anyhow::Result<Option<Self>> {
+    pub fn open(disk: Arc<dyn Disk>, path: &Path) -> Result<Option<Self>, BackupError> {
         let Some(marker) = Marker::read(&*disk, path)? else { return Ok(None) };
         let catalog = read(&*disk, &path.join(CATALOG_FILE))?.unwrap_or_default();
         Ok(Some(Self { disk, path: path.to_owned(), marker, catalog }))
     }
 
     /// The numbers of the runs whose lists are kept, oldest first.
-    pub fn run_numbers(&self) -> anyhow::Result<Vec<u64>> {
-        let entries = self.disk.list(&self.path).with_context(|| self.path.display().to_string())?;
+    pub fn run_numbers(&self) -> Result<Vec<u64>, BackupError> {
+        let entries = self
+            .disk
+            .list(&self.path)
+            .map_err(|source| BackupError::Io { path: self.path.clone(), source })?;
         let mut numbers: Vec<u64> =
             entries.iter().filter_map(|entry| parse_run_file_name(&entry.name)).collect();
         numbers.sort_unstable();
@@ -49,12 +63,12 @@ impl Backup {
     }
 
     /// `None` if there is no such run, or its list is no longer kept.
-    pub fn run(&self, number: u64) -> anyhow::Result<Option<Run>> {
+    pub fn run(&self, number: u64) -> Result<Option<Run>, BackupError> {
         read(&*self.disk, &self.path.join(run_file_name(number)))
     }
 
     /// `None` if the first run has not ended yet.
-    pub fn last_run(&self) -> anyhow::Result<Option<Run>> {
+    pub fn last_run(&self) -> Result<Option<Run>, BackupError> {
         self.run_numbers()?.last().map_or(Ok(None), |number| self.run(*number))
     }
 
@@ -90,8 +104,8 @@ impl Backup {
     }
 }
 
-fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> anyhow::Result<Option<T>> {
-    let bytes = read_small(disk, path).with_context(|| path.display().to_string())?;
+fn read<T: DeserializeOwned>(disk: &dyn Disk, path: &Path) -> Result<Option<T>, BackupError> {
+    let bytes = read_small(disk, path).map_err(|source| BackupError::Io { path: path.to_owned(), source })?;
     let parsed = bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose();
-    parsed.with_context(|| format!("{} is damaged; take it from another copy of the backup", path.display()))
+    parsed.map_err(|source| BackupError::Damaged { path: path.to_owned(), source })
 }
