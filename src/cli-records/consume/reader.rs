@@ -8,7 +8,6 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::Directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::queries::{EARLIEST, LATEST};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
@@ -100,49 +99,32 @@ impl Reader<'_> {
         }
     }
 
-    /// [`Source::spans`], with a warning for each partition that an open transaction ends early. In a directory, that
-    /// shows only when the transaction is reached.
+    /// [`Source::spans`], with a warning for each partition that an open transaction ends early.
     pub(crate) fn spans(
         &mut self,
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
-        match self.source {
-            Source::Cluster { .. } => self.stable_spans(partitions, range),
-            Source::Directory { .. } => self.runtime.block_on(self.source.spans(partitions, range)),
-        }
+        let spans = self.runtime.block_on(self.source.spans(partitions, range))?;
+        self.warn_of_hidden(&spans);
+        Ok(spans)
     }
 
-    /// [`Source::stable_spans`], with a warning for each partition that an open transaction ends early.
+    /// Like [`Self::spans`], for [`Source::stable_spans`].
     pub(crate) fn stable_spans(
         &mut self,
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
-        // Looked up first, so that records written in the meantime do not appear to be withheld.
-        let ends = match &self.source {
-            source if source.is_committed_only() => {
-                self.runtime.block_on(source.high_watermarks(&partitions))?
-            }
-            _ => BTreeMap::new(),
-        };
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
-        for span in spans.iter().filter(|span| span.end.is_none_or(|end| span.latest < end)) {
-            let is_blocked =
-                ends.get(&span.partition).copied().flatten().is_some_and(|end| span.latest < end);
-            if is_blocked {
-                self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
-            }
-            // A read checks the ends of a log only if it reaches them.
-            let Source::Directory { directory, .. } = &self.source else { continue };
-            if span.local_start == span.latest {
-                directory.report_damage_at(&span.partition, EARLIEST);
-            }
-            if is_blocked || span.start == span.latest {
-                directory.report_damage_at(&span.partition, LATEST);
-            }
-        }
+        self.warn_of_hidden(&spans);
         Ok(spans)
+    }
+
+    fn warn_of_hidden(&mut self, spans: &[Span]) {
+        for span in spans.iter().filter(|span| span.has_hidden_records && span.end.is_none()) {
+            self.output.warn(hidden::warning(&span.partition, span.latest, &self.target));
+        }
     }
 
     pub(crate) fn cursors(&self, assignments: &[Assignment]) -> Cursors {

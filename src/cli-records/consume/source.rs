@@ -11,6 +11,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::queries::{EARLIEST, LATEST, offsets_at, partition_error_message};
+use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
     Topics,
@@ -44,6 +45,8 @@ pub(crate) struct Span {
     /// The offsets before this one are in remote storage, which a reader of a directory cannot reach.
     pub(crate) local_start: i64,
     pub(crate) latest: i64,
+    /// Whether an open transaction hides records from `latest` on.
+    pub(crate) has_hidden_records: bool,
     pub(crate) start: i64,
     pub(crate) end: Option<i64>,
 }
@@ -102,13 +105,6 @@ impl Source {
         match self {
             Self::Cluster { options, .. } => options.skips_corrupt = true,
             Self::Directory { skips_corrupt, .. } => *skips_corrupt = true,
-        }
-    }
-
-    pub(super) fn is_committed_only(&self) -> bool {
-        match self {
-            Self::Cluster { options, .. } => options.isolation == IsolationLevel::ReadCommitted,
-            Self::Directory { is_committed_only, .. } => *is_committed_only,
         }
     }
 
@@ -180,46 +176,47 @@ impl Source {
         topics.iter().filter_map(count).collect()
     }
 
-    /// Looks up each partition's offsets and resolves `range` against them.
+    /// Looks up each partition's offsets and resolves `range` against them. In a directory, an open transaction shows
+    /// only when the read reaches it.
     pub(crate) async fn spans(
         &self,
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let mut topic_ids = BTreeMap::new();
-        if let Self::Cluster { cluster, .. } = self {
+        let mut high_watermarks = HighWatermarks::default();
+        if let Self::Cluster { cluster, options } = self {
             for TopicPartition { topic, .. } in &partitions {
                 topic_ids.insert(topic.clone(), cluster.topic(topic.as_str(), false).await?.id);
             }
+            high_watermarks = HighWatermarks::of(cluster, &partitions, options.isolation).await;
         }
-        let is_committed_only = self.is_committed_only();
-        let earliest = self.offsets(&partitions, EARLIEST, is_committed_only).await?;
-        let latest = self.offsets(&partitions, LATEST, is_committed_only).await?;
+        let earliest = self.offsets(&partitions, EARLIEST).await?;
+        let latest = self.offsets(&partitions, LATEST).await?;
+        let hidden = BTreeMap::from_iter(high_watermarks.hidden(&latest));
         let mut times = BTreeMap::new();
         if let Some(time) = range.time() {
-            times.insert(time, self.offsets(&partitions, time, is_committed_only).await?);
+            times.insert(time, self.offsets(&partitions, time).await?);
         }
         let span = |partition: TopicPartition| {
-            let of = |offsets: &BTreeMap<TopicPartition, Option<i64>>| {
-                offsets.get(&partition).copied().flatten().unwrap_or(0)
-            };
-            let (local_start, latest) = (of(&earliest), of(&latest));
+            let local_start = earliest.get(&partition).copied().unwrap_or(0);
+            let latest = latest.get(&partition).copied().unwrap_or(0);
             let log = match self {
                 Self::Cluster { .. } => None,
                 Self::Directory { directory, .. } => directory.log(&partition)?,
             };
             let remote = log.as_ref().map(LogReader::remote_offsets).transpose()?;
             let earliest = remote.filter(|it| !it.is_empty()).map_or(local_start, |remote| remote.start.0);
-            let first_at = |time: i64| {
-                Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied().flatten()))
-            };
+            let first_at =
+                |time: i64| Ok::<_, anyhow::Error>(times.get(&time).and_then(|o| o.get(&partition).copied()));
             let (start, end) = range.resolve(earliest, latest, first_at)?;
             let topic_id = match log {
                 Some(log) => log.topic_id().ok().flatten(),
                 None => topic_ids.get(&partition.topic).copied(),
             };
             let topic_id = topic_id.unwrap_or_default();
-            Ok(Span { partition, topic_id, earliest, local_start, latest, start, end })
+            let has_hidden_records = hidden.contains_key(&partition);
+            Ok(Span { partition, topic_id, earliest, local_start, latest, has_hidden_records, start, end })
         };
         partitions.into_iter().map(span).collect()
     }
@@ -265,44 +262,47 @@ impl Source {
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let mut spans = self.spans(partitions, range).await?;
-        let Self::Directory { directory, is_committed_only: true, .. } = self else { return Ok(spans) };
+        let Self::Directory { directory, is_committed_only, .. } = self else { return Ok(spans) };
         for span in &mut spans {
-            let stable = directory.last_stable_offset(&span.partition, Offset(span.latest));
-            span.latest = stable.with_context(|| span.partition.to_string())?.0;
-            span.start = span.start.min(span.latest);
+            if *is_committed_only {
+                let stable = directory.last_stable_offset(&span.partition, Offset(span.latest));
+                let stable = stable.with_context(|| span.partition.to_string())?.0;
+                span.has_hidden_records = stable < span.latest;
+                span.latest = stable;
+                span.start = span.start.min(stable);
+            }
+            // A read checks the ends of a log only if it reaches them.
+            if span.local_start == span.latest {
+                directory.report_damage_at(&span.partition, EARLIEST);
+            }
+            if span.has_hidden_records || span.start == span.latest {
+                directory.report_damage_at(&span.partition, LATEST);
+            }
         }
         Ok(spans)
     }
 
-    /// The end offsets that include the records of open transactions.
-    pub(crate) async fn high_watermarks(
-        &self,
-        partitions: &[TopicPartition],
-    ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
-        self.offsets(partitions, LATEST, false).await
-    }
-
+    /// A partition without a record at or after `timestamp` is left out.
     async fn offsets(
         &self,
         partitions: &[TopicPartition],
         timestamp: i64,
-        is_committed_only: bool,
-    ) -> anyhow::Result<BTreeMap<TopicPartition, Option<i64>>> {
+    ) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
         let mut found = BTreeMap::new();
         match self {
-            Self::Cluster { cluster, .. } => {
-                let isolation = i8::from(is_committed_only);
+            Self::Cluster { cluster, options } => {
+                let isolation = i8::from(options.isolation == IsolationLevel::ReadCommitted);
                 for (partition, outcome) in offsets_at(cluster, partitions, timestamp, isolation).await {
                     let found_here =
                         outcome.map_err(|error| anyhow!(partition_error_message(&partition, &error)))?;
-                    found.insert(partition, found_here.offset.map(|offset| offset.0));
+                    found.extend(found_here.offset.map(|offset| (partition, offset.0)));
                 }
             }
             Self::Directory { directory, .. } => {
                 for partition in partitions {
                     let offset = directory.offset_at(partition, timestamp);
                     let offset = offset.with_context(|| partition.to_string())?.offset;
-                    found.insert(partition.clone(), offset.map(|offset| offset.0));
+                    found.extend(offset.map(|offset| (partition.clone(), offset.0)));
                 }
             }
         }
