@@ -1,16 +1,23 @@
 //! Warns of records whose timestamps are older than their topic's retention, which may delete them at any moment.
 
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
 use klamm_cli_base::configs::required::ResourceConfigs;
-use klamm_client::Cluster;
+use klamm_client::{Cluster, TopicHandle};
 use klamm_metadata::ConfigResourceType;
 use klamm_types::{duration_of_ms, print_duration};
 
 /// What a topic probably has if its configuration cannot be read.
 const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
 
+/// The retention of each topic that has had a record with a past timestamp.
+#[derive(Default)]
+pub(crate) struct Retentions(HashMap<TopicHandle, Retention>);
+
 /// One topic's retention, as far as a writer must warn of it. The default warns of nothing.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Retention {
+struct Retention {
     /// `None` if there is nothing to warn of, or no longer.
     ms: Option<i64>,
     is_known: bool,
@@ -28,8 +35,32 @@ pub(crate) fn age_ms(timestamp_ms: i64, now_ms: i64) -> Option<i64> {
     (0..now_ms).contains(&timestamp_ms).then(|| now_ms - timestamp_ms)
 }
 
+impl Retentions {
+    /// False if [`Self::check`] has nothing to do, which spares a synchronous caller its runtime.
+    #[inline]
+    pub(crate) fn needs_check(&self, topic: TopicHandle, age_ms: i64) -> bool {
+        self.0.get(&topic).is_none_or(|retention| retention.ms.is_some_and(|ms| age_ms > ms))
+    }
+
+    /// The warning for the topic's first record that is too old. `target` is the command's `-b` or `-d` flag.
+    pub(crate) async fn check(
+        &mut self,
+        cluster: &Cluster,
+        topic: TopicHandle,
+        name: &str,
+        age_ms: i64,
+        target: &str,
+    ) -> Option<String> {
+        let retention = match self.0.entry(topic) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => unknown.insert(Retention::of(cluster, name).await),
+        };
+        retention.check(age_ms, name, target)
+    }
+}
+
 impl Retention {
-    pub(crate) async fn of(cluster: &Cluster, topic: &str) -> Self {
+    async fn of(cluster: &Cluster, topic: &str) -> Self {
         match ResourceConfigs::of(cluster, (ConfigResourceType::Topic, topic), None).await {
             Ok(settings) if settings.is("message.timestamp.type", "LogAppendTime") => Self::default(),
             Ok(settings) => Self { ms: retention_ms(&settings), is_known: true },
@@ -38,8 +69,7 @@ impl Retention {
         }
     }
 
-    /// The warning for the first record that is too old. `target` is the command's `-b` or `-d` flag.
-    pub(crate) fn check(&mut self, age_ms: i64, topic: &str, target: &str) -> Option<String> {
+    fn check(&mut self, age_ms: i64, topic: &str, target: &str) -> Option<String> {
         let limit = print_duration(duration_of_ms(self.ms.take_if(|ms| age_ms > *ms)?));
         let limit = if self.is_known {
             format!("the retention of topic {topic} ({limit})")

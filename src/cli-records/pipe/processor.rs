@@ -27,7 +27,7 @@ use super::command::{CommandEvent, Running, failure_message};
 use super::partitions::{Batch, BatchPolicy, Partitions, Start};
 use super::starts;
 use crate::consume::{Interrupt, Notices, RecordFormat, membership_failure, next_event};
-use crate::retention::{Retention, age_ms};
+use crate::retention::{Retentions, age_ms};
 
 /// The command's output is buffered up to this size before a transaction is opened for it.
 const HELD_BYTES_MAX: usize = 16 << 20;
@@ -115,33 +115,8 @@ pub(super) struct State {
     /// Whether the current failure to look up start offsets has been reported.
     has_warned: bool,
     has_warned_of_seconds: bool,
-    /// Of the destination, once a record has had a past timestamp.
-    retention: Option<Retention>,
+    retentions: Retentions,
     is_over: bool,
-}
-
-impl State {
-    /// The warnings for a timestamp that the command has written, each at its first cause.
-    async fn check_timestamp(
-        &mut self,
-        timestamp_ms: i64,
-        cluster: &Cluster,
-        topic: &str,
-        target: &str,
-    ) -> Vec<String> {
-        let in_seconds = seconds_warning(timestamp_ms).filter(|_| !self.has_warned_of_seconds);
-        self.has_warned_of_seconds |= in_seconds.is_some();
-        let mut warnings = Vec::from_iter(in_seconds);
-        if let Some(age_ms) = age_ms(timestamp_ms, cluster.options().clock.now_ms()) {
-            let mut retention = match self.retention {
-                Some(known) => known,
-                None => Retention::of(cluster, topic).await,
-            };
-            warnings.extend(retention.check(age_ms, topic, target));
-            self.retention = Some(retention);
-        }
-        warnings
-    }
 }
 
 enum Next {
@@ -521,12 +496,7 @@ impl Processor<'_> {
                 Take::Record(taken, record) => (taken, record),
             };
             if let Some(timestamp_ms) = record.timestamp_ms {
-                let topic = self.producer.topic_name(self.destination);
-                for warning in
-                    self.state.check_timestamp(timestamp_ms, &self.cluster, topic, &self.plan.target).await
-                {
-                    self.output.warn(format_args!("the command's output: {warning}"));
-                }
+                self.warn_of_timestamp(timestamp_ms, now_ms).await;
             }
             let new = NewRecord {
                 // Records without a key keep the order of their source partition.
@@ -555,6 +525,21 @@ impl Processor<'_> {
             ));
         }
         Ok(())
+    }
+
+    /// Warns of a timestamp that the command has written, once for each cause.
+    async fn warn_of_timestamp(&mut self, timestamp_ms: i64, now_ms: i64) {
+        let State { has_warned_of_seconds, retentions, .. } = &mut self.state;
+        if !*has_warned_of_seconds && let Some(warning) = seconds_warning(timestamp_ms) {
+            *has_warned_of_seconds = true;
+            self.output.warn(format_args!("the command's output: {warning}"));
+        }
+        let Some(age_ms) = age_ms(timestamp_ms, now_ms) else { return };
+        let name = self.producer.topic_name(self.destination);
+        let check = retentions.check(&self.cluster, self.destination, name, age_ms, &self.plan.target);
+        if let Some(warning) = check.await {
+            self.output.warn(format_args!("the command's output: {warning}"));
+        }
     }
 
     /// Commits the batch's output and its offset atomically.

@@ -1,7 +1,6 @@
 //! The input loop of `produce`. One thread reads, parses and appends records, and handles delivery reports, idle input
 //! and signals between blocks.
 
-use std::collections::HashMap;
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -35,7 +34,7 @@ use super::source::{Source, Wake};
 use super::transaction::{TransactionOptions, TransactionState};
 use super::waker::Waker;
 use crate::audit::Tally;
-use crate::retention::Retention;
+use crate::retention::Retentions;
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -90,8 +89,7 @@ pub(super) struct Run<'a> {
     /// Whether the current input has been reported as not being lines of text.
     is_no_lines: bool,
     pub(super) has_warned_of_seconds: bool,
-    /// Of each topic that has had a record with a past timestamp.
-    pub(super) retentions: HashMap<TopicHandle, Retention>,
+    pub(super) retentions: Retentions,
     /// The tags and the error of deferred blank lines without a key. They are errors only if a non-blank line follows.
     pub(super) blank_lines: Option<(Range<u64>, String)>,
     pub(super) now_ms: i64,
@@ -142,7 +140,7 @@ impl Feed {
             returns: 0,
             is_no_lines: false,
             has_warned_of_seconds: false,
-            retentions: HashMap::new(),
+            retentions: Retentions::default(),
             blank_lines: None,
             now_ms: 0,
             open: TransactionState::default(),

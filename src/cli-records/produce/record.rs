@@ -10,7 +10,7 @@ use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
 use super::delay::Due;
 use super::feed::Run;
 use super::fields::FieldError;
-use crate::retention::{Retention, age_ms};
+use crate::retention::age_ms;
 
 /// Record fields that are set on the command line.
 pub(super) struct Fixed {
@@ -37,10 +37,12 @@ impl Run<'_> {
     #[inline]
     pub(super) fn check_age(&mut self, topic: TopicHandle, timestamp_ms: i64, tag: u64) {
         let Some(age_ms) = age_ms(timestamp_ms, self.now_ms) else { return };
+        if !self.retentions.needs_check(topic, age_ms) {
+            return;
+        }
         let name = self.producer.topic_name(topic);
-        let look_up = || self.runtime.block_on(Retention::of(&self.cluster, name));
-        let retention = self.retentions.entry(topic).or_insert_with(look_up);
-        if let Some(warning) = retention.check(age_ms, name, &self.feed.target) {
+        let check = self.retentions.check(&self.cluster, topic, name, age_ms, &self.feed.target);
+        if let Some(warning) = self.runtime.block_on(check) {
             self.output.warn(format_args!("{}: {warning}", self.reporter.inputs.name(tag)));
         }
     }
