@@ -9,10 +9,11 @@ use klamm_storage::checkpoint::{
     self, CLEAN_SHUTDOWN_FILE, CheckpointError, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     RECOVERY_POINT_FILE,
 };
-use klamm_storage::disk::{Disk, DiskSpace, read_small};
+use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, FileStat, read_small};
 use klamm_storage::gaps::State;
 use klamm_storage::{PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
+use parking_lot::Mutex;
 
 /// The current state of a log directory.
 pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
@@ -39,6 +40,23 @@ pub struct DirectoryReader {
     path: PathBuf,
     /// Cached at first use.
     recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
+    /// The checkpoints that [`Self::checkpoint_entry`] has parsed, by file name.
+    parsed_checkpoints: Arc<Mutex<BTreeMap<&'static str, ParsedCheckpoint>>>,
+}
+
+#[derive(Debug)]
+struct ParsedCheckpoint {
+    /// Brokers replace a checkpoint by renaming another over it. The open file shows that, even if both have the same
+    /// length and time.
+    file: Arc<dyn DiskFile>,
+    stat: Option<FileStat>,
+    offsets: BTreeMap<TopicPartition, Offset>,
+}
+
+impl ParsedCheckpoint {
+    fn is_current(&self, stat: Option<FileStat>) -> bool {
+        self.stat == stat && matches!(self.file.presence(), Ok(Some(presence)) if presence.has_name)
+    }
 }
 
 impl DirectoryReader {
@@ -53,7 +71,12 @@ impl DirectoryReader {
     }
 
     pub(crate) fn at(disk: Arc<dyn Disk>, path: &Path) -> Self {
-        Self { disk, path: path.to_owned(), recovery_points: Arc::default() }
+        Self {
+            disk,
+            path: path.to_owned(),
+            recovery_points: Arc::default(),
+            parsed_checkpoints: Arc::default(),
+        }
     }
 
     #[must_use]
@@ -107,12 +130,37 @@ impl DirectoryReader {
 
     /// Like [`Self::recovery_point`], but reads the checkpoint again.
     pub(crate) fn current_recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
-        self.checkpoint(RECOVERY_POINT_FILE).ok()?.get(partition).copied()
+        self.checkpoint_entry(RECOVERY_POINT_FILE, partition).ok()?
     }
 
     /// Reads an offset checkpoint by file name; empty if the file is missing.
     pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
         Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
+    }
+
+    /// A partition's current entry in an offset checkpoint. The file is parsed again only if it has changed, so looking
+    /// up every partition takes linear time.
+    pub fn checkpoint_entry(
+        &self,
+        name: &'static str,
+        partition: &TopicPartition,
+    ) -> Result<Option<Offset>, StorageError> {
+        let path = self.path.join(name);
+        // Opened every time, because that makes a network file system refresh the attributes that it has cached.
+        let file = match self.disk.open(&path, Access::Read) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(StorageError::io("read", &path))?,
+        };
+        let stat = self.disk.stat(&path).map_err(StorageError::io("read", &path))?;
+        let mut parsed = self.parsed_checkpoints.lock();
+        if let Some(known) = parsed.get(name).filter(|known| known.is_current(stat)) {
+            return Ok(known.offsets.get(partition).copied());
+        }
+        // Read last, so that the content is at least as new as `file` and `stat`.
+        let offsets = self.checkpoint(name)?;
+        let entry = offsets.get(partition).copied();
+        parsed.insert(name, ParsedCheckpoint { file, stat, offsets });
+        Ok(entry)
     }
 
     /// The partition directories, sorted.
@@ -143,4 +191,46 @@ pub(crate) fn parse_file<T>(
 ) -> Result<Option<T>, StorageError> {
     let parsed = bytes.map(|bytes| parse(&bytes)).transpose();
     parsed.map_err(|error| StorageError::corrupt(path, error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::sync::atomic::Ordering;
+
+    use klamm_storage::RealDisk;
+    use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
+    use klamm_storage::disk::FileKind;
+
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_read_again_only_when_it_has_changed() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(LOG_START_OFFSET_FILE);
+        let disk: Arc<dyn Disk> = RealDisk::new();
+        let reader = DirectoryReader::open(Arc::clone(&disk), dir.path()).unwrap();
+        let partition = TopicPartition::from_dir_name("t-0").unwrap();
+        let entry = || reader.checkpoint_entry(LOG_START_OFFSET_FILE, &partition).unwrap();
+        let bytes_read = || disk.stats().of(FileKind::of(&path)).bytes_read.load(Ordering::Relaxed);
+        assert_eq!(entry(), None);
+
+        fs::write(&path, "0\n1\nt 0 5\n").unwrap();
+        assert_eq!(entry(), Some(Offset(5)));
+        let before = bytes_read();
+        assert_eq!(entry(), Some(Offset(5)));
+        assert!(before > 0 && bytes_read() == before);
+
+        // Replaced by a file of the same length and time.
+        let new = dir.path().join("new");
+        fs::write(&new, "0\n1\nt 0 7\n").unwrap();
+        fs::File::open(&new).unwrap().set_modified(path.metadata().unwrap().modified().unwrap()).unwrap();
+        fs::rename(&new, &path).unwrap();
+        assert_eq!(entry(), Some(Offset(7)));
+
+        fs::write(&path, "0\n1\nt 0 10\n").unwrap();
+        assert_eq!(entry(), Some(Offset(10)));
+        fs::remove_file(&path).unwrap();
+        assert_eq!(entry(), None);
+    }
 }

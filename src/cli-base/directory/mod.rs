@@ -208,7 +208,7 @@ impl Directory {
         if !self.is_replicated(partition) {
             return Ok(log.log_end_offset()?);
         }
-        let high_watermark = self.reader.checkpoint(HIGH_WATERMARK_FILE)?.get(partition).copied();
+        let high_watermark = self.reader.checkpoint_entry(HIGH_WATERMARK_FILE, partition)?;
         Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
     }
 

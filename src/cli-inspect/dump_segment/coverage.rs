@@ -1,7 +1,7 @@
 //! Detects missing data. A missing, emptied or truncated segment has no corrupt bytes: it shows only in the offsets of
 //! neighboring segments, in leftover indexes and in checkpoints.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -47,6 +47,8 @@ impl LogSummary {
 pub(super) struct Coverage {
     disk: Arc<dyn Disk>,
     folders: BTreeMap<PathBuf, SegmentDirectory>,
+    /// Shared by the partitions of each log directory, so that its checkpoints are parsed once.
+    readers: RefCell<BTreeMap<PathBuf, Option<DirectoryReader>>>,
 }
 
 #[derive(Debug, Default)]
@@ -107,7 +109,7 @@ impl Coverage {
         for target in targets {
             folders.get_mut(target.folder()).map(|folder| folder.others.remove(&target.path));
         }
-        Self { disk, folders }
+        Self { disk, folders, readers: RefCell::default() }
     }
 
     /// The directory and base offset of a segment that has its original name.
@@ -135,11 +137,25 @@ impl Coverage {
         segments.get(slot + 1).map(|next| next.base).or_else(|| log.clean_end())
     }
 
+    /// The log in `path`, with the checkpoints of its log directory if it is in one.
+    fn log_in(&self, path: &Path) -> LogReader {
+        let path = path.join(".");
+        let in_log_directory = || {
+            let named = PartitionDir::parse(&std::path::absolute(&path).ok()?)
+                .filter(|it| it.kind == DirKind::Current)?;
+            let parent = named.path.parent()?;
+            let open = || DirectoryReader::open(Arc::clone(&self.disk), parent).ok();
+            let mut readers = self.readers.borrow_mut();
+            readers.entry(parent.to_owned()).or_insert_with(open).as_ref()?.log(&named.partition).ok()?
+        };
+        in_log_directory().unwrap_or_else(|| LogReader::in_dir(Arc::clone(&self.disk), &path))
+    }
+
     /// The log of a segment that has its original name, the log's segments, and its slot among them.
     fn log_of(&self, target: &Target) -> Option<(&LogReader, &[SegmentFile], usize)> {
         let (folder, base) = self.partition_dir_of(target)?;
         let (log, segments) = folder.log.get_or_init(|| {
-            let log = log_in(&self.disk, target.folder());
+            let log = self.log_in(target.folder());
             let segments = log.segments().unwrap_or_default();
             (log, segments)
         });
@@ -187,7 +203,18 @@ impl Coverage {
                     .as_ref()
             });
             let partition = named.filter(|named| named.kind == DirKind::Current).map(|named| named.partition);
-            findings.extend(Check { disk: &self.disk, path, folder, directory, partition, wanted }.run());
+            findings.extend(
+                Check {
+                    disk: &self.disk,
+                    path,
+                    log: self.log_in(path),
+                    folder,
+                    directory,
+                    partition,
+                    wanted,
+                }
+                .run(),
+            );
         }
         for (severity, what) in &findings {
             match severity {
@@ -200,17 +227,6 @@ impl Coverage {
 }
 
 type Finding = (Severity, String);
-
-/// The log in `path`, with the checkpoints of its log directory if it is in one.
-fn log_in(disk: &Arc<dyn Disk>, path: &Path) -> LogReader {
-    let path = path.join(".");
-    let in_log_directory = || {
-        let named = PartitionDir::parse(&std::path::absolute(&path).ok()?)
-            .filter(|it| it.kind == DirKind::Current)?;
-        DirectoryReader::open(Arc::clone(disk), named.path.parent()?).ok()?.log(&named.partition).ok()?
-    };
-    in_log_directory().unwrap_or_else(|| LogReader::in_dir(Arc::clone(disk), &path))
-}
 
 struct Directory {
     disk: Arc<dyn Disk>,
@@ -252,6 +268,7 @@ impl Directory {
 struct Check<'a> {
     disk: &'a Arc<dyn Disk>,
     path: &'a Path,
+    log: LogReader,
     folder: &'a SegmentDirectory,
     directory: Option<&'a Directory>,
     partition: Option<TopicPartition>,
@@ -267,9 +284,8 @@ impl Check<'_> {
         });
         // If the log directory is in use, files change while they are read.
         let is_settled = self.folder.is_whole() && self.state() != State::Running;
-        let log = log_in(self.disk, self.path);
         if self.folder.is_whole() {
-            missing.extend(self.ends(&log, &mut findings));
+            missing.extend(self.ends(&self.log, &mut findings));
         }
         for (severity, location, offsets) in missing {
             let (first, last) = (offsets.start, offsets.end + -1);
@@ -278,7 +294,7 @@ impl Check<'_> {
             reported.add(offsets);
         }
         if is_settled {
-            findings.extend(self.leftovers(self.start(&log), &reported));
+            findings.extend(self.leftovers(self.start(&self.log), &reported));
             findings.extend(self.indexed_end().filter(|_| findings.is_empty()));
         }
         findings

@@ -101,7 +101,7 @@ impl LogReader {
             return Ok(None);
         }
         // An entry is removed from the checkpoint only after the leader epochs reflect it.
-        let listed = directory.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied();
+        let listed = directory.checkpoint_entry(LOG_START_OFFSET_FILE, partition)?;
         let Some(epoch_start) = first_epoch() else { return Ok(None) };
         if let Some(lost) = missing_at_start(first, Some(epoch_start), listed) {
             let why = "the first segment is missing, and retention did not delete it";

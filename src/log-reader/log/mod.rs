@@ -61,7 +61,7 @@ impl DirectoryReader {
             return Ok(None);
         }
         Ok(Some(LogReader {
-            start: self.checkpoint(LOG_START_OFFSET_FILE)?.get(partition).copied().unwrap_or_default(),
+            start: self.checkpoint_entry(LOG_START_OFFSET_FILE, partition)?.unwrap_or_default(),
             log_dir: Some((self.clone(), partition.clone())),
             ..LogReader::in_dir(Arc::clone(&self.disk), &self.path().join(name))
         }))
@@ -159,8 +159,8 @@ impl LogReader {
 
     fn compaction_state(&self) -> Result<Option<CompactionState>, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
-        let cleaner_point = match directory.checkpoint(CLEANER_OFFSET_FILE) {
-            Ok(points) => points.get(partition).copied(),
+        let cleaner_point = match directory.checkpoint_entry(CLEANER_OFFSET_FILE, partition) {
+            Ok(point) => point,
             // Without its checkpoint, the cleaner may have been anywhere.
             Err(_) => (self.policy == CleanupPolicy::Compact).then_some(Offset(i64::MAX)),
         };
