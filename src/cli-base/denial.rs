@@ -1,34 +1,7 @@
 //! Messages for authorization failures: which principal lacks which permission, and the command that grants it.
 
+pub use klamm_client::denial::{grant, is_denial, not_authorized_message};
 use klamm_client::{ClientError, ClientOptions};
-use klamm_protocol::ErrorCode;
-
-/// The principal name of clients that use neither SASL nor a client certificate.
-const ANONYMOUS: &str = "ANONYMOUS";
-
-/// Whether `code` is an authorization failure on a topic, a group or a transactional id.
-pub fn is_denial(code: Option<ErrorCode>) -> bool {
-    use ErrorCode::{GroupAuthorizationFailed, TopicAuthorizationFailed, TransactionalIdAuthorizationFailed};
-    matches!(
-        code,
-        Some(TopicAuthorizationFailed | GroupAuthorizationFailed | TransactionalIdAuthorizationFailed)
-    )
-}
-
-/// Describes a missing permission. `right` and `resource` use the syntax of `klamm acls allow`: `read`, `topic:orders`.
-pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &str) -> String {
-    let who = match (&options.login, &options.tls) {
-        (Some(login), _) => login.user(),
-        (None, None) => Some(ANONYMOUS),
-        // The broker derives the principal from the certificate, by its own mapping rules.
-        (None, Some(_)) => None,
-    };
-    let subject = who.map_or_else(|| "this client".to_owned(), |who| format!("user {who}"));
-    format!(
-        "{subject} is not authorized for operation '{right}' on {resource}; {}",
-        grant(who, right, resource)
-    )
-}
 
 /// Replaces an authorization failure with a message that names the missing permission; passes other errors through.
 pub fn explain(
@@ -44,12 +17,4 @@ pub fn explain(
         }
         _ => error.into(),
     }
-}
-
-/// The hint that shows how to grant a permission. `PRINCIPAL` is a placeholder for an unknown name.
-pub fn grant(who: Option<&str>, right: &str, resource: &str) -> String {
-    // Other names would need shell quoting.
-    let is_plain = |who: &&str| who.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
-    let who = who.filter(is_plain).unwrap_or("PRINCIPAL");
-    format!("a user with permission to alter ACLs can run 'klamm acls allow {who} {right} {resource}'")
 }

@@ -28,8 +28,8 @@ pub trait ControllerResponse {
 
 /// Implements the trait from one row for each response type.
 macro_rules! controller_responses {
-    ($($answer:ident: $code:expr,)*) => {
-        $(impl ControllerResponse for $answer {
+    ($($response:ident: $code:expr,)*) => {
+        $(impl ControllerResponse for $response {
             fn code(&self) -> i16 {
                 let code: fn(&Self) -> i16 = $code;
                 code(self)
@@ -39,21 +39,21 @@ macro_rules! controller_responses {
 }
 
 controller_responses! {
-    AddRaftVoterResponse: |answer| answer.error_code,
-    AlterClientQuotasResponse: |answer| answer.entries.first().map_or(0, |one| one.error_code),
-    AlterPartitionReassignmentsResponse: |answer| answer.error_code,
-    AlterUserScramCredentialsResponse: |answer| answer.results.first().map_or(0, |one| one.error_code),
-    CreateAclsResponse: |answer| answer.results.first().map_or(0, |one| one.error_code),
-    CreatePartitionsResponse: |answer| answer.results.first().map_or(0, |one| one.error_code),
-    CreateTopicsResponse: |answer| answer.topics.first().map_or(0, |one| one.error_code),
-    DeleteAclsResponse: |answer| answer.filter_results.first().map_or(0, |one| one.error_code),
-    DeleteTopicsResponse: |answer| answer.responses.first().map_or(0, |one| one.error_code),
-    ElectLeadersResponse: |answer| answer.error_code,
-    IncrementalAlterConfigsResponse: |answer| answer.responses.first().map_or(0, |one| one.error_code),
-    ListPartitionReassignmentsResponse: |answer| answer.error_code,
-    RemoveRaftVoterResponse: |answer| answer.error_code,
-    UnregisterBrokerResponse: |answer| answer.error_code,
-    UpdateFeaturesResponse: |answer| answer.error_code,
+    AddRaftVoterResponse: |response| response.error_code,
+    AlterClientQuotasResponse: |response| response.entries.first().map_or(0, |one| one.error_code),
+    AlterPartitionReassignmentsResponse: |response| response.error_code,
+    AlterUserScramCredentialsResponse: |response| response.results.first().map_or(0, |one| one.error_code),
+    CreateAclsResponse: |response| response.results.first().map_or(0, |one| one.error_code),
+    CreatePartitionsResponse: |response| response.results.first().map_or(0, |one| one.error_code),
+    CreateTopicsResponse: |response| response.topics.first().map_or(0, |one| one.error_code),
+    DeleteAclsResponse: |response| response.filter_results.first().map_or(0, |one| one.error_code),
+    DeleteTopicsResponse: |response| response.responses.first().map_or(0, |one| one.error_code),
+    ElectLeadersResponse: |response| response.error_code,
+    IncrementalAlterConfigsResponse: |response| response.responses.first().map_or(0, |one| one.error_code),
+    ListPartitionReassignmentsResponse: |response| response.error_code,
+    RemoveRaftVoterResponse: |response| response.error_code,
+    UnregisterBrokerResponse: |response| response.error_code,
+    UpdateFeaturesResponse: |response| response.error_code,
 }
 
 impl Cluster {
@@ -94,11 +94,10 @@ impl Cluster {
                 None => self.any_connection().await?,
             };
             let version = connection.version_of::<R>(i16::MAX)?;
-            let timeout = self.options().request_timeout;
-            let answer = connection.start(&request(version), version, timeout)?.answer().await?;
-            match ErrorCode::from_wire(answer.code()) {
+            let response = self.call(&connection, &request(version), version).await?;
+            match ErrorCode::from_wire(response.code()) {
                 ErrorCode::NotController => Err(elsewhere().into()),
-                _ => Ok(answer),
+                _ => Ok(response),
             }
         })
         .await
@@ -143,8 +142,8 @@ mod tests {
             }
         });
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
-        let answer = cluster.controller(&CreateTopicsRequest::default()).await.unwrap();
-        assert_eq!((answer.code(), asked_topics.load(Ordering::SeqCst)), (0, 3));
+        let response = cluster.controller(&CreateTopicsRequest::default()).await.unwrap();
+        assert_eq!((response.code(), asked_topics.load(Ordering::SeqCst)), (0, 3));
         assert!(asked_metadata.load(Ordering::SeqCst) >= 4);
     }
 }

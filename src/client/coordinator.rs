@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use klamm_net::outgoing::{Connection, ConnectionError, Pending};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
-use klamm_protocol::{ErrorCode, Request, Str};
+use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
+use klamm_protocol::{ErrorCode, Request};
 use klamm_types::BrokerId;
 use parking_lot::Mutex;
 
@@ -14,6 +15,7 @@ use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 use crate::options::Backoff;
+use crate::retry::Retry;
 
 /// The first FindCoordinator version that takes a list of keys.
 const FIND_SEVERAL_FROM: i16 = 4;
@@ -25,6 +27,51 @@ const COMPLETING: Backoff = Backoff { first: Duration::from_millis(10), max: Dur
 pub(crate) enum Kind {
     Group = 0,
     Transaction = 1,
+}
+
+impl Kind {
+    fn about(self, key: &str) -> String {
+        match self {
+            Self::Group => format!("group {key}"),
+            Self::Transaction => format!("transactional id {key}"),
+        }
+    }
+
+    fn start_find(
+        self,
+        connection: &Connection,
+        key: &str,
+        timeout: Duration,
+    ) -> Result<Pending<FindCoordinatorRequest>, ConnectionError> {
+        let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
+        let mut request = FindCoordinatorRequest { key_type: self as i8, ..Default::default() };
+        if version >= FIND_SEVERAL_FROM {
+            request.coordinator_keys = vec![key.into()];
+        } else {
+            request.key = key.into();
+        }
+        connection.start(&request, version, timeout)
+    }
+
+    fn found(self, key: &str, response: &FindCoordinatorResponse) -> Result<BrokerId, BrokerError> {
+        let (code, message, node) = match response.coordinators.first() {
+            Some(found) => (found.error_code, found.error_message.as_deref(), found.node_id),
+            None => (response.error_code, response.error_message.as_deref(), response.node_id),
+        };
+        let message = message.filter(|_| code != ErrorCode::CoordinatorNotAvailable.code());
+        BrokerError::check(code, || self.about(key), message)?;
+        Ok(BrokerId(node))
+    }
+}
+
+/// The coordinator of a group according to the broker of `connection`, without retrying.
+pub async fn group_coordinator_at(
+    connection: &Connection,
+    group: &str,
+    timeout: Duration,
+) -> Result<BrokerId, ClientError> {
+    let response = Kind::Group.start_find(connection, group, timeout)?.answer().await?;
+    Ok(Kind::Group.found(group, &response)?)
 }
 
 /// A handle to the coordinator of one key. Clones share the cached broker id.
@@ -85,20 +132,10 @@ impl Coordinator {
                 .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
         }
         let connection = self.cluster.any_connection().await?;
-        let version = connection.version_of::<FindCoordinatorRequest>(i16::MAX)?;
-        let (key, key_type): (Str, i8) = ((&*self.key).into(), self.kind as i8);
-        let request = match version >= FIND_SEVERAL_FROM {
-            true => FindCoordinatorRequest { coordinator_keys: vec![key], key_type, ..Default::default() },
-            false => FindCoordinatorRequest { key, key_type, ..Default::default() },
-        };
         let timeout = self.cluster.any_broker_timeout(FindCoordinatorRequest::KEY);
-        let response = connection.start(&request, version, timeout)?.answer().await?;
-        let (code, message, node) = match response.coordinators.first() {
-            Some(found) => (found.error_code, found.error_message.as_deref(), found.node_id),
-            None => (response.error_code, response.error_message.as_deref(), response.node_id),
-        };
-        BrokerError::check(code, || self.about(), message.filter(|_| code != 15))?;
-        let node = BrokerId(node);
+        let response =
+            self.cluster.response(&connection, self.kind.start_find(&connection, &self.key, timeout)?);
+        let node = self.kind.found(&self.key, &response.await?)?;
         if !self.cluster.latest().brokers.contains_key(&node) {
             self.cluster.metadata(Topics::None).await?;
         }
@@ -127,11 +164,19 @@ impl Coordinator {
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ClientError> {
+        Ok(self.unless_fenced(connection, pending.answer()).await?)
+    }
+
+    async fn unless_fenced<T>(
+        &self,
+        connection: &Connection,
+        response: impl Future<Output = Result<T, ConnectionError>>,
+    ) -> Result<T, ConnectionError> {
         let known = *self.known.lock();
-        Ok(match known {
-            Some(broker) => self.cluster.await_response((broker, connection), pending.answer()).await?,
-            None => pending.answer().await?,
-        })
+        match known {
+            Some(broker) => self.cluster.await_response((broker, connection), response).await,
+            None => response.await,
+        }
     }
 
     /// Sends a request to the coordinator, retrying for up to [`crate::ClientOptions::api_timeout`] while it moves,
@@ -144,27 +189,22 @@ impl Coordinator {
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
         let options = self.cluster.options();
-        let deadline = options.clock.elapsed() + options.api_timeout;
-        let (mut failures, mut completing) = (0, 0);
+        let mut retry = Retry::new(options);
+        let mut completing = Retry::new(options).with_backoff(COMPLETING);
         loop {
-            let outcome = self.call_once(&request, version_max, &code).await;
-            let pause = match &outcome {
-                Err(ClientError::NoBroker { .. }) => return outcome,
-                Err(error) if error.code() == Some(ErrorCode::ConcurrentTransactions) => {
-                    completing += 1;
-                    COMPLETING.after(completing)
-                }
-                Err(error) if error.is_retriable() => {
-                    self.forget();
-                    failures += 1;
-                    options.backoff.after(failures)
-                }
-                _ => return outcome,
+            let error = match self.call_once(&request, version_max, &code).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error,
             };
-            if options.clock.elapsed() + pause >= deadline {
-                return outcome;
+            let is_completing = error.code() == Some(ErrorCode::ConcurrentTransactions);
+            if error.is_retriable() && !is_completing {
+                self.forget();
             }
-            options.clock.wait(pause).await;
+            let retry = if is_completing { &mut completing } else { &mut retry };
+            if !retry.allows(&error) {
+                return Err(error);
+            }
+            retry.pause().await;
         }
     }
 
@@ -178,7 +218,7 @@ impl Coordinator {
         let version = connection.version_of::<R>(version_max)?;
         let timeout = self.cluster.options().request_timeout;
         let pending = connection.start(&request(version), version, timeout)?;
-        let response = self.answer(&connection, pending).await?;
+        let response = self.unless_fenced(&connection, self.cluster.response(&connection, pending)).await?;
         match ErrorCode::from_wire(code(&response)) {
             code @ (ErrorCode::NotCoordinator
             | ErrorCode::CoordinatorNotAvailable
@@ -192,10 +232,7 @@ impl Coordinator {
     }
 
     pub(crate) fn about(&self) -> String {
-        match self.kind {
-            Kind::Group => format!("group {}", self.key),
-            Kind::Transaction => format!("transactional id {}", self.key),
-        }
+        self.kind.about(&self.key)
     }
 }
 
@@ -206,9 +243,7 @@ mod tests {
     use klamm_protocol::ApiKey;
     use klamm_protocol::messages::end_txn_request::EndTxnRequest;
     use klamm_protocol::messages::end_txn_response::EndTxnResponse;
-    use klamm_protocol::messages::find_coordinator_response::{
-        Coordinator as Found, FindCoordinatorResponse,
-    };
+    use klamm_protocol::messages::find_coordinator_response::Coordinator as Found;
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 
     use super::*;

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, print_duration};
+use klamm_types::{BrokerId, TopicPartition, print_duration};
 use thiserror::Error;
 
 /// Why a call to a cluster failed. Cheap to clone: one broken connection fails every call on it.
 #[derive(Debug, Clone, Error)]
 pub enum ClientError {
-    /// No bootstrap server responded.
+    /// No bootstrap server responded, or a broker has not for [`crate::ClientOptions::unresponsive_timeout`].
     #[error("no broker is available at {bootstrap} ({why}, timed out after {})", print_duration(*.after))]
     NoBroker {
         bootstrap: String,
@@ -74,6 +74,23 @@ impl BrokerError {
 }
 
 impl ClientError {
+    /// Names another resource in a broker's error.
+    pub fn about(self, about: impl fmt::Display) -> Self {
+        match self {
+            Self::Broker(error) => BrokerError { about: about.to_string(), ..error }.into(),
+            error => error,
+        }
+    }
+
+    /// The message, with the partition named exactly once.
+    pub fn naming(&self, partition: &TopicPartition) -> String {
+        match self {
+            Self::Broker(error) if error.about == partition.to_string() => error.to_string(),
+            Self::Offline { .. } => self.to_string(),
+            error => format!("{partition}: {error}"),
+        }
+    }
+
     /// Whether a retry may succeed.
     #[must_use]
     pub fn is_retriable(&self) -> bool {

@@ -2,6 +2,8 @@
 //!
 //! - [`Connection`]: one socket, with pipelined requests and bounded response sizes.
 //! - [`Cluster`]: bootstrap, metadata, leader lookup and retries.
+//! - [`admin`]: one typed function for each administrative request.
+//! - [`fetch`]: the raw batches of partitions.
 //! - [`Producer`]: ordered, idempotent and transactional writes, with a delivery report for every record.
 //! - [`Consumer`]: ordered reads of assigned partitions, up to exact end offsets.
 //! - [`Position`]: consumer lag, in offsets and in time.
@@ -13,28 +15,32 @@
 //! trusted before the bytes have arrived.
 
 mod address;
+pub mod admin;
 mod cluster;
 mod config;
 mod connection_check;
 mod consumer;
 mod controller;
 mod coordinator;
+pub mod denial;
 mod error;
 #[cfg(test)]
 mod fake;
+pub mod fetch;
 pub mod files;
 mod lag;
 mod membership;
 mod metadata;
 pub mod mirror;
 mod options;
+mod outages;
 mod partitioner;
 mod producer;
 mod properties;
+mod retry;
 mod sasl;
 mod security;
 mod share;
-mod topic_changes;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
@@ -48,7 +54,7 @@ pub use consumer::{
     Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, ReadState, is_remote, up_convert,
 };
 pub use controller::ControllerResponse;
-pub use coordinator::Coordinator;
+pub use coordinator::{Coordinator, group_coordinator_at};
 pub use error::{BrokerError, ClientError};
 pub use klamm_net::http::{HttpError, HttpRequest, HttpResponse, Url};
 pub use klamm_net::outgoing::{
@@ -57,8 +63,8 @@ pub use klamm_net::outgoing::{
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use membership::{
-    Assignor, Committed, CommittedOffsets, ConsumerGroupMetadata, CoordinatedGroup, CoordinatedGroups, Group,
-    Membership, MembershipError, MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
+    Assignor, Committed, CommittedOffsets, ConsumerGroupMetadata, Group, Membership, MembershipError,
+    MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::{Backoff, ClientOptions};
@@ -67,7 +73,7 @@ pub use producer::{
     AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, NewRecord, Producer, Tags, TopicHandle,
     TransactionError, init_producer_id,
 };
+pub use retry::Retry;
 pub use share::{
     AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent, ShareOffset, ShareOffsets,
 };
-pub use topic_changes::TopicChange;

@@ -111,7 +111,7 @@ impl ClusterMetadata {
 }
 
 impl TopicMetadata {
-    fn new(topic: &MetadataResponseTopic) -> Option<Self> {
+    pub(crate) fn new(topic: &MetadataResponseTopic) -> Option<Self> {
         let mut partitions: Vec<PartitionMetadata> = topic
             .partitions
             .iter()

@@ -23,6 +23,9 @@ pub struct ClientOptions {
     pub request_timeout: Duration,
     /// How long a broker may be unresponsive before the client checks with another whether it was fenced.
     pub liveness_timeout: Duration,
+    /// How long a broker may refuse connections or respond to nothing, across all attempts and calls, before calls to it
+    /// fail with [`ClientError::NoBroker`]. Produce, a consumer's Fetch and JoinGroup keep their own limits.
+    pub unresponsive_timeout: Option<Duration>,
     pub backoff: Backoff,
     /// The timeout of a call including its retries.
     pub api_timeout: Duration,
@@ -47,6 +50,7 @@ impl Default for ClientOptions {
             connect_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(30),
             liveness_timeout: Duration::from_secs(5),
+            unresponsive_timeout: None,
             backoff: Backoff::default(),
             api_timeout: Duration::from_secs(60),
             leader_timeout: None,

@@ -1,10 +1,8 @@
 //! Reading and changing quotas: DescribeClientQuotas and AlterClientQuotas.
 
-mod entity;
-
 use std::collections::BTreeMap;
 
-pub use entity::QuotaEntity;
+pub use klamm_client::admin::QuotaEntity;
 use klamm_client::{BrokerError, Cluster};
 use klamm_protocol::messages::alter_client_quotas_request as alter;
 use klamm_protocol::messages::describe_client_quotas_request::{ComponentData, DescribeClientQuotasRequest};

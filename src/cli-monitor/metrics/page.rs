@@ -194,7 +194,7 @@ fn progress(survey: &Survey) -> Vec<Progress<'_>> {
 mod tests {
     use std::sync::Arc;
 
-    use klamm_client::CoordinatedGroup;
+    use klamm_client::admin::CoordinatedGroup;
     use klamm_protocol::ErrorCode;
     use klamm_types::{BrokerId, LeaderEpoch, Uuid};
 

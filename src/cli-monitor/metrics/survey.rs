@@ -9,9 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::queries::{EARLIEST, LATEST, Offsets, configs, offsets_within};
-use klamm_client::{
-    ClientError, Cluster, ClusterMetadata, CoordinatedGroup, Position, TopicMetadata, Topics, Unread,
-};
+use klamm_client::admin::CoordinatedGroup;
+use klamm_client::{ClientError, Cluster, ClusterMetadata, Position, TopicMetadata, Topics, Unread};
 use klamm_metadata::ConfigResourceType;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsResource;

@@ -7,21 +7,17 @@
 
 use std::time::Duration;
 
-use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
 use klamm_types::TopicPartition;
 
 use super::ConsumeError;
-use super::fetcher::{FetchContext, list_offset};
+use super::fetcher::FetchContext;
 use super::partition_state::PartitionState;
-use crate::cluster::{Channel, Cluster};
+use crate::cluster::Cluster;
 use crate::error::ClientError;
 
 /// The number of consecutive empty responses needed. All but the first waited for
 /// [`crate::ConsumerOptions::fetch_wait_max`].
 const EMPTY_FETCHES_MIN: u32 = 3;
-/// The ListOffsets timestamp for the local log start offset, and the first version that supports it.
-const EARLIEST_LOCAL: i64 = -4;
-const EARLIEST_LOCAL_FROM: i16 = 8;
 
 pub(super) enum EmptyFetch {
     /// There are no records before this offset.
@@ -46,7 +42,7 @@ pub(super) async fn classify(
     if !state.empty_fetches.is_multiple_of(EMPTY_FETCHES_MIN) {
         return Ok(EmptyFetch::Inconclusive);
     }
-    if !is_remote(&context.cluster, &state.assignment.partition, state.position).await? {
+    if !context.cluster.is_remote(&state.assignment.partition, state.position).await? {
         return Ok(EmptyFetch::Gap(state.assignment.end.unwrap_or(state.position)));
     }
     let after: Duration = now.saturating_sub(state.empty_since);
@@ -63,10 +59,5 @@ pub async fn is_remote(
     partition: &TopicPartition,
     offset: i64,
 ) -> Result<bool, ClientError> {
-    let (leader, _) = cluster.leader(partition).await?;
-    let connection = cluster.connection(leader, Channel::Requests).await?;
-    if connection.version_of::<ListOffsetsRequest>(i16::MAX)? < EARLIEST_LOCAL_FROM {
-        return Ok(false);
-    }
-    Ok(list_offset(cluster, partition, EARLIEST_LOCAL).await? > offset)
+    cluster.is_remote(partition, offset).await
 }

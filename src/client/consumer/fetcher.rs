@@ -7,13 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use klamm_net::outgoing::{Connection, Pending};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
-use klamm_protocol::messages::list_offsets_request::{
-    ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
-};
 use klamm_record::BatchError;
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::BrokerId;
 use tokio::sync::mpsc;
 
 use super::empty_fetch::{self, EmptyFetch};
@@ -22,17 +19,11 @@ use super::legacy;
 use super::partition_state::{PartitionState, TopicMatch};
 use super::validation;
 use super::{ConsumeError, ConsumerEvent};
+use crate::admin::{EARLIEST, LATEST};
 use crate::cluster::Cluster;
 use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
 use crate::error::{BrokerError, ClientError};
-
-/// The first Fetch version that identifies topics by id only.
-const TOPIC_IDS_FROM: i16 = 13;
-/// The first Fetch version in which the leader checks the last fetched epoch for divergence.
-const DIVERGENCE_FROM: i16 = 12;
-/// The ListOffsets timestamps for the end and the start of the log.
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
+use crate::fetch::{self, FetchOptions, FetchPosition};
 
 /// A batch is considered corrupt after this many partial responses, each with twice the previous fetch size.
 const PARTIAL_RESPONSES_MAX: u32 = 32;
@@ -129,52 +120,32 @@ fn check(response: FetchResponse) -> Result<FetchResponse, ClientError> {
     Ok(response)
 }
 
-fn start_fetch(
+fn start_fetch<'a>(
     context: &FetchContext,
     connection: &Connection,
-    states: &[PartitionState],
+    states: &'a [PartitionState],
 ) -> Result<Pending<FetchRequest>, ClientError> {
     let options = &context.options;
-    let has_ids = states.iter().all(|state| !state.topic_id.is_zero());
-    let version =
-        connection.version_of::<FetchRequest>(if has_ids { i16::MAX } else { TOPIC_IDS_FROM - 1 })?;
-    let mut topics: Vec<FetchTopic> = Vec::new();
-    for state in states {
-        let partition = FetchPartition {
-            partition: state.assignment.partition.partition,
-            fetch_offset: state.position,
-            current_leader_epoch: state.leader_epoch,
-            last_fetched_epoch: if version >= DIVERGENCE_FROM { state.history.last_epoch() } else { -1 },
-            partition_max_bytes: state.bytes_max,
-            ..Default::default()
-        };
-        // The broker fills its response in request order, so only adjacent partitions are grouped by topic.
-        match topics.last_mut().filter(|last| last.topic == *state.topic && last.topic_id == state.topic_id) {
-            Some(topic) => topic.partitions.push(partition),
-            None => topics.push(FetchTopic {
-                topic: (&*state.topic).into(),
-                topic_id: state.topic_id,
-                partitions: vec![partition],
-                ..Default::default()
-            }),
-        }
-    }
+    let position = |state: &'a PartitionState| FetchPosition {
+        partition: &state.assignment.partition,
+        topic_id: state.topic_id,
+        offset: state.position,
+        leader_epoch: state.leader_epoch,
+        last_fetched_epoch: state.history.last_epoch(),
+        bytes_max: state.bytes_max,
+    };
+    let positions: Vec<FetchPosition<'_>> = states.iter().map(position).collect();
     // With end offsets, the data already exists and no wait is needed, except after an empty response.
     let is_available = states.iter().all(|state| state.assignment.end.is_some() && state.empty_fetches == 0);
     let wait = if is_available { Duration::ZERO } else { options.fetch_wait_max };
-    let request = FetchRequest {
-        max_wait_ms: i32::try_from(wait.as_millis()).unwrap_or(i32::MAX),
-        min_bytes: options.fetch_bytes_min,
-        max_bytes: options.fetch_bytes_max,
-        isolation_level: match options.isolation {
-            IsolationLevel::ReadUncommitted => 0,
-            IsolationLevel::ReadCommitted => 1,
-        },
-        topics,
-        rack_id: options.rack.as_str().into(),
-        ..Default::default()
+    let options = FetchOptions {
+        wait,
+        bytes_min: options.fetch_bytes_min,
+        bytes_max: options.fetch_bytes_max,
+        isolation: options.isolation,
+        rack: &options.rack,
     };
-    Ok(connection.start(&request, version, context.cluster.options().request_timeout + wait)?)
+    Ok(fetch::start(connection, &positions, options, context.cluster.options().request_timeout)?)
 }
 
 /// Processes a response. Partitions that returned records move to the end of the next request, so that none starves
@@ -373,7 +344,7 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
         OffsetReset::Latest => LATEST,
         OffsetReset::None => return fail(context, state, ConsumeError::OutOfRange { offset }).await,
     };
-    match list_offset(&context.cluster, &state.assignment.partition, timestamp).await {
+    match context.cluster.offset_at(&state.assignment.partition, timestamp).await {
         Ok(to) => {
             (state.position, state.empty_fetches) = (to, 0);
             state.history.forget();
@@ -419,31 +390,6 @@ async fn is_recreated(context: &FetchContext, state: &PartitionState) -> bool {
     let Ok(topic) = context.cluster.topic(&state.topic, false).await else { return true };
     let partition = topic.partition(state.assignment.partition.partition);
     partition.is_none_or(|one| state.match_topic(topic.id, one.leader_epoch.0) != TopicMatch::Same)
-}
-
-pub(super) async fn list_offset(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    timestamp: i64,
-) -> Result<i64, ClientError> {
-    let request = ListOffsetsRequest {
-        replica_id: -1,
-        topics: vec![ListOffsetsTopic {
-            name: partition.topic.as_str().into(),
-            partitions: vec![ListOffsetsPartition {
-                partition_index: partition.partition,
-                timestamp,
-                ..Default::default()
-            }],
-            ..Default::default()
-        }],
-        ..Default::default()
-    };
-    let response = cluster.to_leader(partition, &request).await?;
-    let found = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-    let code = found.map_or(ErrorCode::UnknownServerError.code(), |found| found.error_code);
-    BrokerError::check(code, || partition.to_string(), None)?;
-    Ok(found.map_or(0, |found| found.offset))
 }
 
 async fn fail(

@@ -12,18 +12,18 @@ use std::time::Duration;
 
 use klamm_net::outgoing::{Connection, Pending};
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
+use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_record::{BatchError, batches};
-use klamm_types::{BrokerId, TopicPartition, duration_of_ms};
+use klamm_types::{BrokerId, TopicPartition, Uuid, duration_of_ms};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Channel, Cluster};
-use crate::consumer::{Fetched, is_remote, up_convert};
+use crate::config::IsolationLevel;
+use crate::consumer::{Fetched, up_convert};
 use crate::error::{BrokerError, ClientError};
+use crate::fetch::{self, FetchOptions, FetchPosition};
 
-/// The last Fetch version that identifies topics by name.
-const NAMES_UP_TO: i16 = 12;
 /// The initial fetch size for a partition, and its limit when skipping many batches.
 const BYTES_MIN: i32 = 4 << 10;
 const BYTES_MAX: i32 = 1 << 20;
@@ -36,7 +36,7 @@ const REQUESTS_MAX: usize = 16;
 const RESPONSES_MAX: u32 = 64;
 const FAILURES_MAX: u32 = 4;
 /// How long a leader may take to read from remote storage.
-const REMOTE_WAIT_MS: i32 = 500;
+const REMOTE_WAIT: Duration = Duration::from_millis(500);
 
 /// A consumer's position in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -153,7 +153,8 @@ impl Cluster {
 
     /// Runs one step of each search, querying all leaders concurrently.
     async fn query_leaders(&self, searches: Vec<Search>) -> Vec<(Search, Next)> {
-        let (mut by_leader, mut outcomes) = (BTreeMap::<BrokerId, Vec<Search>>::new(), Vec::new());
+        let mut by_leader = BTreeMap::<BrokerId, Vec<Search>>::new();
+        let mut outcomes = Vec::new();
         for search in searches {
             match self.leader_now(&search.origin.0).await {
                 Ok((leader, _)) => by_leader.entry(leader).or_default().push(search),
@@ -205,13 +206,14 @@ async fn query_leader(cluster: Cluster, leader: BrokerId, searches: Vec<Search>)
         Ok(connection) => connection,
         Err(error) => return searches.into_iter().map(|search| search.failed(&error)).collect(),
     };
-    let (mut requests, mut outcomes) = (in_requests(searches), Vec::new());
+    let mut requests = in_requests(searches);
+    let mut outcomes = Vec::new();
     while !requests.is_empty() {
         let now = requests.split_off(requests.len().saturating_sub(REQUESTS_MAX));
         let timeout = cluster.options().request_timeout;
         let started: Vec<_> = now.iter().map(|searches| start(&connection, searches, timeout)).collect();
         for (searches, started) in now.into_iter().zip(started) {
-            match await_fetch(started).await {
+            match await_fetch(&cluster, &connection, started).await {
                 Ok(response) => {
                     for search in searches {
                         outcomes.push(search.read(&cluster, &response).await);
@@ -247,42 +249,30 @@ fn in_requests(searches: Vec<Search>) -> Vec<Vec<Search>> {
     requests
 }
 
-fn start(
+fn start<'a>(
     connection: &Connection,
-    searches: &[Search],
+    searches: &'a [Search],
     timeout: Duration,
 ) -> Result<Pending<FetchRequest>, ClientError> {
-    let version = connection.version_of::<FetchRequest>(NAMES_UP_TO)?;
-    let mut topics: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
-    for search in searches {
-        let (partition, _) = &search.origin;
-        topics.entry(partition.topic.as_str()).or_default().push(FetchPartition {
-            partition: partition.partition,
-            fetch_offset: search.offset,
-            partition_max_bytes: search.bytes_max,
-            ..Default::default()
-        });
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| FetchTopic {
-        topic: topic.into(),
-        partitions,
-        ..Default::default()
-    });
-    let request = FetchRequest {
-        max_wait_ms: if searches.iter().any(|search| search.is_remote) { REMOTE_WAIT_MS } else { 0 },
-        min_bytes: 1,
-        max_bytes: RESPONSE_BYTES_MAX,
-        isolation_level: i8::from(!searches.iter().any(|search| search.is_uncommitted)),
-        topics: topics.collect(),
-        ..Default::default()
+    let position = |search: &'a Search| {
+        FetchPosition::new(&search.origin.0, Uuid::ZERO, search.offset, search.bytes_max)
     };
-    Ok(connection.start(&request, version, timeout)?)
+    let mut positions: Vec<FetchPosition<'_>> = searches.iter().map(position).collect();
+    positions.sort_by_key(|position| position.partition.topic.as_str());
+    let wait = if searches.iter().any(|search| search.is_remote) { REMOTE_WAIT } else { Duration::ZERO };
+    let mut options = FetchOptions::new(wait, RESPONSE_BYTES_MAX);
+    if !searches.iter().any(|search| search.is_uncommitted) {
+        options.isolation = IsolationLevel::ReadCommitted;
+    }
+    Ok(fetch::start(connection, &positions, options, timeout)?)
 }
 
 async fn await_fetch(
+    cluster: &Cluster,
+    connection: &Connection,
     started: Result<Pending<FetchRequest>, ClientError>,
 ) -> Result<FetchResponse, ClientError> {
-    let response = started?.answer().await?;
+    let response = cluster.response(connection, started?).await?;
     BrokerError::check(response.error_code, || "fetch".to_owned(), None)?;
     Ok(response)
 }
@@ -306,11 +296,10 @@ impl Search {
         self.failures += 1;
         // `NoBroker` means that the bootstrap timeout has already expired.
         let is_transient = error.is_retriable() && !matches!(error, ClientError::NoBroker { .. });
-        let next = match is_transient && self.failures < FAILURES_MAX {
-            true => Next::Retry,
-            false => Next::Found(Unread::Unknown(error.to_string())),
-        };
-        (self, next)
+        if is_transient && self.failures < FAILURES_MAX {
+            return (self, Next::Retry);
+        }
+        (self, Next::Found(Unread::Unknown(error.to_string())))
     }
 
     /// Processes this search's partition in a response.
@@ -318,16 +307,16 @@ impl Search {
         let (partition, _) = &self.origin;
         let mut of_topic =
             response.responses.iter().filter(|topic| *topic.topic == *partition.topic.as_str());
-        let answer = of_topic.find_map(|topic| {
-            topic.partitions.iter().find(|answer| answer.partition_index == partition.partition)
+        let data = of_topic.find_map(|topic| {
+            topic.partitions.iter().find(|data| data.partition_index == partition.partition)
         });
-        let code = answer.map_or(ErrorCode::UnknownServerError.code(), |answer| answer.error_code);
+        let code = data.map_or(ErrorCode::UnknownServerError.code(), |data| data.error_code);
         if let Err(error) = BrokerError::check(code, || partition.to_string(), None) {
             return self.failed(&error.into());
         }
         self.responses += 1;
-        let next = match answer {
-            Some(answer) if self.responses <= RESPONSES_MAX => self.scan(answer),
+        let next = match data {
+            Some(data) if self.responses <= RESPONSES_MAX => self.scan(data),
             _ => {
                 let why = format!("no record was found up to offset {}", self.offset);
                 return (self, Next::Found(Unread::Unknown(why)));
@@ -343,11 +332,11 @@ impl Search {
         }
     }
 
-    fn scan(&mut self, answer: &PartitionData) -> Result<Next, BatchError> {
-        let stable = match answer.last_stable_offset {
-            _ if self.is_uncommitted => answer.high_watermark,
+    fn scan(&mut self, data: &PartitionData) -> Result<Next, BatchError> {
+        let stable = match data.last_stable_offset {
+            _ if self.is_uncommitted => data.high_watermark,
             // Old logs without transactions have no last stable offset.
-            -1 => answer.high_watermark,
+            -1 => data.high_watermark,
             stable => stable,
         };
         if self.offset >= self.end {
@@ -356,11 +345,11 @@ impl Search {
         if self.offset >= stable {
             self.is_uncommitted = true;
             // A new leader's high watermark can briefly lag behind the committed offsets.
-            let is_all = self.offset >= answer.high_watermark;
-            let why = || format!("the leader shows no more than {} offsets", answer.high_watermark);
+            let is_all = self.offset >= data.high_watermark;
+            let why = || format!("the leader shows no more than {} offsets", data.high_watermark);
             return Ok(if is_all { Next::Found(Unread::Unknown(why())) } else { Next::Continue });
         }
-        let came = answer.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
+        let came = data.records.as_ref().and_then(|records| records.inline()).cloned().unwrap_or_default();
         let bytes = match up_convert(&came) {
             Err(BatchError::Truncated { .. }) => Default::default(),
             bytes => bytes?,
@@ -381,12 +370,12 @@ impl Search {
             }
             return Ok(if was_alone && came.is_empty() { Next::Empty } else { Next::Continue });
         }
-        self.first_record(answer, bytes.slice(..whole))
+        self.first_record(data, bytes.slice(..whole))
     }
 
     /// Looks for a record in complete batches. If there is none, the search continues after them.
-    fn first_record(&mut self, answer: &PartitionData, whole: bytes::Bytes) -> Result<Next, BatchError> {
-        let aborted = answer.aborted_transactions.iter().flatten();
+    fn first_record(&mut self, data: &PartitionData, whole: bytes::Bytes) -> Result<Next, BatchError> {
+        let aborted = data.aborted_transactions.iter().flatten();
         let mut aborted: Vec<(i64, i64)> = aborted.map(|one| (one.producer_id, one.first_offset)).collect();
         aborted.sort_unstable_by_key(|&(_, first_offset)| first_offset);
         let (partition, _) = &self.origin;
@@ -396,16 +385,17 @@ impl Search {
             from: self.offset,
             end: self.end,
             batches: whole,
-            log_start: answer.log_start_offset,
-            last_stable: answer.last_stable_offset,
-            high_watermark: answer.high_watermark,
+            log_start: data.log_start_offset,
+            last_stable: data.last_stable_offset,
+            high_watermark: data.high_watermark,
             aborted,
         };
         Ok(match fetched.first_timestamp().map_err(|(_, error)| error)? {
             Some(written_ms) => Next::Found(Unread::since(written_ms)),
             None => {
                 self.offset = fetched.next_position().0;
-                (self.is_alone, self.bytes_max) = (false, self.bytes_max.saturating_mul(4).min(BYTES_MAX));
+                self.is_alone = false;
+                self.bytes_max = self.bytes_max.saturating_mul(4).min(BYTES_MAX);
                 if self.offset >= self.end { Next::Found(Unread::Nothing) } else { Next::Continue }
             }
         })
@@ -417,7 +407,7 @@ impl Search {
             let why = "the leader does not deliver what it has in remote storage".to_owned();
             return (self, Next::Found(Unread::Unknown(why)));
         }
-        match is_remote(cluster, &self.origin.0, self.offset).await {
+        match cluster.is_remote(&self.origin.0, self.offset).await {
             Ok(true) => {
                 self.is_remote = true;
                 (self, Next::Continue)

@@ -24,11 +24,11 @@ use crate::metadata::Topics;
 
 /// The last OffsetCommit and OffsetFetch version that identifies topics by name. Later versions use ids, which prevents
 /// committing to a recreated topic.
-pub(super) const NAMES_UP_TO: i16 = 9;
+pub(crate) const NAMES_UP_TO: i16 = 9;
 /// The first OffsetFetch version that takes several groups.
-pub(super) const FETCH_SEVERAL_FROM: i16 = 8;
+pub(crate) const FETCH_SEVERAL_FROM: i16 = 8;
 /// The first OffsetFetch versions that support "all partitions" and `require_stable`.
-pub(super) const FETCH_ALL_FROM: i16 = 2;
+pub(crate) const FETCH_ALL_FROM: i16 = 2;
 const FETCH_STABLE_FROM: i16 = 7;
 
 /// A committed offset, like Kafka's `OffsetAndMetadata`.
@@ -260,7 +260,7 @@ impl Group {
         Ok(connection.version_of::<OffsetCommitRequest>(i16::MAX)? > NAMES_UP_TO)
     }
 
-    fn about(&self) -> String {
+    pub(crate) fn about(&self) -> String {
         self.coordinator.about()
     }
 }
@@ -324,7 +324,7 @@ fn first_fetch_error(response: &OffsetFetchResponse) -> i16 {
     codes.into_iter().find(|&code| code != 0).unwrap_or(0)
 }
 
-pub(super) fn committed_of(response: &OffsetFetchResponse, ids: &TopicIds) -> CommittedOffsets {
+pub(crate) fn committed_of(response: &OffsetFetchResponse, ids: &TopicIds) -> CommittedOffsets {
     let flat = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|found| {
             let committed = (found.committed_offset, found.committed_leader_epoch, found.metadata.as_ref());

@@ -11,9 +11,8 @@
 
 mod assignor;
 mod classic;
-mod coordinated;
 mod driver;
-mod group;
+pub(crate) mod group;
 mod protocol;
 mod reconciling;
 mod subscription;
@@ -26,7 +25,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use assignor::Assignor;
-pub use coordinated::{CoordinatedGroup, CoordinatedGroups};
 pub use group::{Committed, CommittedOffsets, Group};
 use klamm_protocol::Str;
 use klamm_types::{TopicPartition, task};

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
-use klamm_protocol::messages::list_groups_request::ListGroupsRequest;
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 use klamm_protocol::messages::offset_fetch_response::OffsetFetchResponse;
 use klamm_protocol::messages::share_group_describe_request::ShareGroupDescribeRequest;
@@ -13,9 +11,11 @@ use klamm_protocol::messages::streams_group_describe_request::StreamsGroupDescri
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::group::{CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of};
 use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
+use crate::membership::group::{
+    CommittedOffsets, FETCH_ALL_FROM, FETCH_SEVERAL_FROM, NAMES_UP_TO, committed_of,
+};
 use crate::share::ShareOffsets;
 
 /// The maximum number of groups in one request.
@@ -61,30 +61,23 @@ impl CoordinatedGroup {
 }
 
 impl Cluster {
-    /// The groups that `broker` coordinates and whose names `wanted` accepts.
+    /// The groups that `broker` coordinates and whose names `is_selected` accepts.
     pub async fn groups_of(
         &self,
         broker: BrokerId,
-        wanted: impl Fn(&str) -> bool,
+        is_selected: impl Fn(&str) -> bool,
     ) -> Result<CoordinatedGroups, ClientError> {
-        let listed = self.retrying(|| async {
-            let answer = self.send(broker, &ListGroupsRequest::default()).await?;
-            BrokerError::check(answer.error_code, || format!("the groups of broker {broker}"), None)?;
-            Ok(answer.groups)
-        });
-        let (mut by_kind, mut found) = (BTreeMap::<String, Vec<Str>>::new(), BTreeMap::new());
-        for group in listed.await?.into_iter().filter(|group| wanted(&group.group_id)) {
-            // Brokers before 3.8 report no type, and have only classic groups.
-            let kind = if group.group_type.is_empty() { "classic" } else { &group.group_type };
-            let kind = kind.to_lowercase();
-            let name = group.group_id.to_string();
-            found.insert(name.clone(), CoordinatedGroup { name, ..Default::default() });
-            by_kind.entry(kind).or_default().push(group.group_id);
+        let listed = self.retrying(|| self.list_groups(broker, &[])).await?;
+        let mut by_kind = BTreeMap::<String, Vec<Str>>::new();
+        let mut found = BTreeMap::new();
+        for group in listed.into_iter().filter(|group| is_selected(&group.name)) {
+            by_kind.entry(group.kind().to_owned()).or_default().push(group.name.as_str().into());
+            found.insert(group.name.clone(), CoordinatedGroup { name: group.name, ..Default::default() });
         }
-        let (connection, mut errors) = (self.connection(broker, Channel::Requests).await?, Vec::new());
+        let mut errors = Vec::new();
         for (kind, names) in &by_kind {
             for names in names.chunks(GROUPS_MAX) {
-                match count_members(&connection, kind, names).await {
+                match count_members(self, broker, kind, names).await {
                     Ok(counts) => counts.into_iter().for_each(|(name, count)| match count {
                         Ok(count) => drop(found.get_mut(&name).map(|group| group.members = Some(count))),
                         // The group was deleted after it was listed.
@@ -135,16 +128,17 @@ impl Cluster {
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
         // Pipeline the requests.
-        let (mut asked, mut found) = (Vec::new(), Vec::new());
+        let mut in_flight = Vec::new();
         for names in names.chunks(at_once) {
             let request = offset_fetch(version, names);
-            asked.push((names, connection.start(&request, version, self.options().request_timeout)?));
+            in_flight.push((names, connection.start(&request, version, self.options().request_timeout)?));
         }
-        for (names, pending) in asked {
-            for (name, answer) in by_group(names, pending.answer().await?) {
-                let code = answer.groups.first().map_or(answer.error_code, |group| group.error_code);
+        let mut found = Vec::new();
+        for (names, pending) in in_flight {
+            for (name, response) in by_group(names, self.response(&connection, pending).await?) {
+                let code = response.groups.first().map_or(response.error_code, |group| group.error_code);
                 let checked = BrokerError::check(code, || format!("group {name}"), None);
-                found.push((name.to_string(), checked.map(|()| committed_of(&answer, &BTreeMap::new()))));
+                found.push((name.to_string(), checked.map(|()| committed_of(&response, &BTreeMap::new()))));
             }
         }
         Ok(found)
@@ -165,23 +159,28 @@ fn offset_fetch(version: i16, names: &[Str]) -> OffsetFetchRequest {
 }
 
 /// Splits a multi-group response into one response for each group.
-fn by_group(names: &[Str], answer: OffsetFetchResponse) -> Vec<(Str, OffsetFetchResponse)> {
-    if answer.groups.is_empty() {
-        return names.first().map(|name| (name.clone(), answer)).into_iter().collect();
+fn by_group(names: &[Str], response: OffsetFetchResponse) -> Vec<(Str, OffsetFetchResponse)> {
+    if response.groups.is_empty() {
+        return names.first().map(|name| (name.clone(), response)).into_iter().collect();
     }
     let alone = |group| OffsetFetchResponse { groups: vec![group], ..Default::default() };
-    answer.groups.into_iter().map(|group| (group.group_id.clone(), alone(group))).collect()
+    response.groups.into_iter().map(|group| (group.group_id.clone(), alone(group))).collect()
 }
 
 type Counts = Vec<(String, Result<usize, BrokerError>)>;
 
 /// The member count of each group. All must be of the same `kind`.
-async fn count_members(connection: &Connection, kind: &str, names: &[Str]) -> Result<Counts, ClientError> {
+async fn count_members(
+    cluster: &Cluster,
+    broker: BrokerId,
+    kind: &str,
+    names: &[Str],
+) -> Result<Counts, ClientError> {
     // The four responses have fields of the same names, but no common type.
     macro_rules! count {
         ($request:ident, $field:ident) => {{
             let response =
-                connection.call(&$request { $field: names.to_vec(), ..Default::default() }).await?;
+                cluster.send(broker, &$request { $field: names.to_vec(), ..Default::default() }).await?;
             let counts = response.groups.iter().map(|group| {
                 let (name, message) = (&group.group_id, group.error_message.as_deref());
                 let checked = BrokerError::check(group.error_code, || format!("group {name}"), message);

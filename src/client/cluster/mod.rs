@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_net::outgoing::{Address, Connection, ConnectionError, Target};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Pending, Target};
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, TopicPartition};
@@ -17,6 +17,8 @@ use crate::address::Bootstrap;
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 use crate::options::ClientOptions;
+use crate::outages::{Outage, Outages};
+use crate::retry::Retry;
 
 /// The reason given when closing the connections to an unresponsive broker.
 const FENCED: &str = "the broker is unresponsive and the controller has fenced it";
@@ -25,6 +27,8 @@ const LAST_ATTEMPT: Duration = Duration::from_millis(250);
 /// How many times in a row a request is resent to the next process that holds a log directory. The limit is needed
 /// because the request itself may be what closes the connection.
 const TAKEOVERS_MAX: u32 = 20;
+/// A broker is probed early, so that it has most of the timeout to respond.
+const PROBES_PER_TIMEOUT: u32 = 4;
 
 /// Selects one of the connections to a broker. Responses on a connection arrive in order, so a long poll would block
 /// every request after it.
@@ -55,6 +59,7 @@ struct Inner {
     topics: Mutex<HashMap<String, (Arc<TopicMetadata>, Duration)>>,
     any_connection: Slot,
     slots: Mutex<HashMap<(BrokerId, Channel), Slot>>,
+    outages: Outages,
 }
 
 impl Cluster {
@@ -68,6 +73,7 @@ impl Cluster {
             topics: Mutex::default(),
             any_connection: Slot::default(),
             slots: Mutex::default(),
+            outages: Outages::default(),
         };
         let cluster = Self { inner: Arc::new(inner) };
         cluster.metadata(Topics::None).await?;
@@ -98,14 +104,14 @@ impl Cluster {
         Box::pin(async move {
             let request = topics.to_request();
             let response = self.retrying(|| async {
-                let answer = self.any(&request).await;
+                let response = self.any(&request).await;
                 let is_disconnected =
-                    matches!(answer, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
+                    matches!(response, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
                 // A broker that disconnects before its first Metadata response may require SASL.
-                match is_disconnected && self.latest().brokers.is_empty() {
-                    true => self.authentication_required().await.map_or(answer, Err),
-                    false => answer,
+                if is_disconnected && self.latest().brokers.is_empty() {
+                    return self.authentication_required().await.map_or(response, Err);
                 }
+                response
             });
             let response = response.await?;
             BrokerError::check(response.error_code, || "metadata".to_owned(), None)?;
@@ -128,19 +134,19 @@ impl Cluster {
             return None;
         }
         let connection = self.any_connection().await.ok()?;
-        let asked = connection.call(&SaslHandshakeRequest::default()).await.ok()?;
-        if ErrorCode::from_wire(asked.error_code) != ErrorCode::UnsupportedSaslMechanism {
+        let response = connection.call(&SaslHandshakeRequest::default()).await.ok()?;
+        if ErrorCode::from_wire(response.error_code) != ErrorCode::UnsupportedSaslMechanism {
             return None;
         }
-        let mechanisms: Vec<&str> = asked.mechanisms.iter().map(|name| &**name).collect();
+        let mechanisms: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
         let protocol = if options.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         let why = format!(
             "the listener requires SASL and accepts {}; set security.protocol={protocol}, sasl.mechanism, \
              sasl.username and sasl.password",
             mechanisms.join(", ")
         );
-        let (peer, by) = (connection.peer().into(), "without credentials".into());
-        Some(ConnectionError::Login { peer, by, why: why.into() }.into())
+        let peer = connection.peer().into();
+        Some(ConnectionError::Login { peer, by: "without credentials".into(), why: why.into() }.into())
     }
 
     /// The metadata of an existing topic, from the cache if it is fresh. With `create`, the broker may auto-create the
@@ -152,8 +158,8 @@ impl Cluster {
     ) -> Boxed<'a, Result<Arc<TopicMetadata>, ClientError>> {
         Box::pin(async move {
             let known = self.inner.topics.lock().get(name).cloned();
-            if let Some((topic, asked)) = known {
-                let age = self.clock().elapsed().saturating_sub(asked);
+            if let Some((topic, fetched)) = known {
+                let age = self.clock().elapsed().saturating_sub(fetched);
                 if topic.error == ErrorCode::None && age < self.inner.options.metadata_age_max {
                     return Ok(topic);
                 }
@@ -215,7 +221,8 @@ impl Cluster {
 
     /// The error for a partition of `topic` that has no leader.
     pub(crate) fn leaderless_error(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
-        let (name, latest) = (format!("{topic}-{}", partition.partition), self.latest());
+        let name = format!("{topic}-{}", partition.partition);
+        let latest = self.latest();
         let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
         // Replicas on a broker that is down are also listed as offline.
         match partition.offline.iter().find(|broker| latest.brokers.contains_key(broker)) {
@@ -232,7 +239,8 @@ impl Cluster {
         self.across_takeovers(|| async {
             let connection = self.any_connection().await?;
             let version = connection.version_of::<R>(i16::MAX)?;
-            Ok(connection.start(request, version, self.any_broker_timeout(R::KEY))?.answer().await?)
+            let pending = connection.start(request, version, self.any_broker_timeout(R::KEY))?;
+            Ok(self.response(&connection, pending).await?)
         })
         .await
     }
@@ -266,6 +274,106 @@ impl Cluster {
         }
     }
 
+    pub(crate) async fn call<R: Request>(
+        &self,
+        connection: &Connection,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, ConnectionError> {
+        self.response(connection, connection.start(request, version, self.options().request_timeout)?).await
+    }
+
+    /// Awaits a response, unless the broker becomes unresponsive first.
+    pub(crate) async fn response<R: Request>(
+        &self,
+        connection: &Connection,
+        pending: Pending<R>,
+    ) -> Result<R::Response, ConnectionError> {
+        let start = self.clock().elapsed();
+        let response = tokio::select! {
+            biased;
+            response = pending.answer() => response,
+            error = self.until_unresponsive(connection, R::KEY) => Err(error),
+        };
+        match &response {
+            Ok(_) => self.record_success(connection.peer()),
+            Err(error @ ConnectionError::TimedOut { .. }) => {
+                self.record_failure(connection.peer(), start, error)
+            }
+            Err(_) => {}
+        }
+        response
+    }
+
+    /// Resolves, and closes `connection`, once its broker has responded to nothing for
+    /// [`ClientOptions::unresponsive_timeout`]. A request may be slow, like the creation of many partitions or the one
+    /// ahead of it, so the broker is probed with the handshake of a new connection.
+    fn until_unresponsive<'a>(
+        &'a self,
+        connection: &'a Connection,
+        api: ApiKey,
+    ) -> Boxed<'a, ConnectionError> {
+        Box::pin(async move {
+            let Some(timeout) = self.unresponsive_timeout() else { return std::future::pending().await };
+            let Ok(address) = connection.peer().parse() else { return std::future::pending().await };
+            let options =
+                ConnectionOptions { connect_timeout: timeout, ..self.options().connection_options() };
+            let probe = || async {
+                self.clock().wait(timeout / PROBES_PER_TIMEOUT).await;
+                // A rejection is a response too. If the broker has died, `connection` breaks by itself.
+                let _ = Connection::connect(&address, &options).await;
+            };
+            loop {
+                tokio::select! {
+                    biased;
+                    () = self.clock().wait(timeout) => break,
+                    () = probe() => {}
+                }
+            }
+            let error = ConnectionError::TimedOut { peer: connection.peer().into(), api, after: timeout };
+            connection.close(&error.to_string());
+            error
+        })
+    }
+
+    /// An embedded broker has a watchdog of its own.
+    fn unresponsive_timeout(&self) -> Option<Duration> {
+        self.options()
+            .unresponsive_timeout
+            .filter(|_| matches!(self.inner.bootstrap, Bootstrap::Addresses(_)))
+    }
+
+    /// The key of a broker's outage, if outages are tracked. The bootstrap address of a single broker may differ from the
+    /// one that it advertises.
+    fn outage_key<'a>(&self, peer: &'a str) -> Option<&'a str> {
+        self.unresponsive_timeout().map(|_| if self.has_other_brokers() { peer } else { "" })
+    }
+
+    fn outage(&self, peer: &str) -> Option<Outage> {
+        self.inner.outages.current(self.outage_key(peer)?, self.options())
+    }
+
+    fn record_success(&self, peer: &str) {
+        if let Some(key) = self.outage_key(peer) {
+            self.inner.outages.end(key);
+        }
+    }
+
+    fn record_failure(&self, peer: &str, since: Duration, error: &ConnectionError) {
+        if let Some(key) = self.outage_key(peer) {
+            self.inner.outages.extend(key, since, error, self.options());
+        }
+    }
+
+    /// Fails if the broker at `peer` has been given up.
+    fn check_outage(&self, peer: &str) -> Result<(), ClientError> {
+        self.outage(peer).map_or(Ok(()), |outage| outage.check(peer, self.options()))
+    }
+
+    fn is_usable(&self, connection: &Connection) -> bool {
+        connection.broken().is_none() && self.check_outage(connection.peer()).is_ok()
+    }
+
     /// Awaits a response from `broker`. Every [`ClientOptions::liveness_timeout`], checks the cluster metadata and stops
     /// waiting if the broker has been fenced: a paused or partitioned broker can stay silent for a long time.
     pub(crate) async fn await_response<T>(
@@ -277,12 +385,12 @@ impl Cluster {
         loop {
             tokio::select! {
                 biased;
-                answer = &mut pending => return answer,
+                response = &mut pending => return response,
                 () = self.clock().wait(self.inner.options.liveness_timeout) => {}
             }
             tokio::select! {
                 biased;
-                answer = &mut pending => return answer,
+                response = &mut pending => return response,
                 latest = self.metadata(Topics::None), if self.has_other_brokers() => {
                     if latest.is_ok_and(|latest| !latest.brokers.contains_key(&broker)) {
                         connection.close(FENCED);
@@ -307,16 +415,17 @@ impl Cluster {
     }
 
     fn has_other_brokers(&self) -> bool {
-        let told = match &self.inner.bootstrap {
+        let configured = match &self.inner.bootstrap {
             Bootstrap::Addresses(addresses) => addresses.len(),
             Bootstrap::Dial(_) => 1,
         };
-        self.latest().brokers.len().max(told) > 1
+        self.latest().brokers.len().max(configured) > 1
     }
 
     pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
         self.across_takeovers(|| async {
-            Ok(self.connection(broker, Channel::Requests).await?.call(request).await?)
+            let connection = self.connection(broker, Channel::Requests).await?;
+            Ok(self.call(&connection, request, connection.version_of::<R>(i16::MAX)?).await?)
         })
         .await
     }
@@ -339,7 +448,7 @@ impl Cluster {
         Box::pin(async move {
             let slot = Arc::clone(self.inner.slots.lock().entry((broker, channel)).or_default());
             let mut slot = slot.lock().await;
-            if let Some(connection) = slot.as_ref().filter(|connection| connection.broken().is_none()) {
+            if let Some(connection) = slot.as_ref().filter(|connection| self.is_usable(connection)) {
                 return Ok(connection.clone());
             }
             let address = match self.address_of(broker) {
@@ -361,20 +470,7 @@ impl Cluster {
         F: Fn() -> Fut,
         Fut: Future<Output = Result<T, ClientError>>,
     {
-        let (start, mut failures) = (self.clock().elapsed(), 0);
-        loop {
-            match attempt().await {
-                Err(error) if error.is_retriable() && !matches!(error, ClientError::NoBroker { .. }) => {
-                    failures += 1;
-                    let pause = self.inner.options.backoff.after(failures);
-                    if self.clock().elapsed() + pause >= start + self.inner.options.timeout_after(&error) {
-                        return Err(error);
-                    }
-                    self.clock().wait(pause).await;
-                }
-                outcome => return outcome,
-            }
-        }
+        Retry::new(self.options()).run(attempt).await
     }
 
     /// Backs off after `failures` consecutive failures.
@@ -400,16 +496,16 @@ impl Cluster {
     pub fn any_connection(&self) -> Boxed<'_, Result<Connection, ClientError>> {
         Box::pin(async move {
             let mut any_connection = self.inner.any_connection.lock().await;
-            if let Some(connection) =
-                any_connection.as_ref().filter(|connection| connection.broken().is_none())
+            if let Some(connection) = any_connection.as_ref().filter(|connection| self.is_usable(connection))
             {
                 return Ok(connection.clone());
             }
-            let start = self.clock().elapsed();
+            let start = self.start_of_search()?;
             let deadline = start + self.inner.options.bootstrap_timeout;
             let mut failures = 0;
             loop {
-                let (mut why, mut refused) = ("no address is known".to_owned(), None);
+                let mut why = "no address is known".to_owned();
+                let mut last_error = None;
                 // The last attempt starts at the deadline, so that a broker that has just started is still found.
                 let until = deadline.max(self.clock().elapsed() + LAST_ATTEMPT);
                 let mut candidates = self.candidates();
@@ -435,11 +531,11 @@ impl Cluster {
                             is_permanent &=
                                 matches!(error, ClientError::Connection(ConnectionError::Security { .. }));
                             why = error.to_string();
-                            refused = Some(error);
+                            last_error = Some(error);
                         }
                     }
                 }
-                if let Some(error) = refused.filter(|_| is_permanent) {
+                if let Some(error) = last_error.filter(|_| is_permanent) {
                     return Err(error);
                 }
                 failures += 1;
@@ -453,6 +549,18 @@ impl Cluster {
                 self.clock().wait(pause.min(deadline.saturating_sub(now))).await;
             }
         })
+    }
+
+    /// When the search for any broker began: now, unless every broker is already in an outage. Fails if all are given up.
+    fn start_of_search(&self) -> Result<Duration, ClientError> {
+        let outages: Option<Vec<Outage>> =
+            self.candidates().iter().map(|address| self.outage(&address.to_string())).collect();
+        match outages.into_iter().flatten().max_by_key(|outage| outage.since) {
+            Some(outage) => {
+                outage.check(&self.inner.bootstrap.to_string(), self.options()).map(|()| outage.since)
+            }
+            None => Ok(self.clock().elapsed()),
+        }
     }
 
     /// The bootstrap addresses, followed by those learned from metadata.
@@ -471,8 +579,15 @@ impl Cluster {
     }
 
     async fn open(&self, address: &Address) -> Result<Connection, ClientError> {
-        let deadline = self.clock().elapsed() + self.inner.options.connect_timeout;
-        self.open_until(address, deadline).await
+        let peer = address.to_string();
+        self.check_outage(&peer)?;
+        let now = self.clock().elapsed();
+        let mut timeout = self.inner.options.connect_timeout;
+        if let Some(limit) = self.unresponsive_timeout() {
+            let waited = self.outage(&peer).map_or(Duration::ZERO, |outage| now.saturating_sub(outage.since));
+            timeout = timeout.min(limit.saturating_sub(waited).max(LAST_ATTEMPT));
+        }
+        self.open_until(address, now + timeout).await
     }
 
     async fn open_until(&self, address: &Address, deadline: Duration) -> Result<Connection, ClientError> {
@@ -481,8 +596,17 @@ impl Cluster {
             Bootstrap::Addresses(_) => Target::Address(address),
         };
         let options = self.inner.options.connection_options();
-        self.across_takeovers(|| async { Ok(Connection::connect_until(&target, &options, deadline).await?) })
-            .await
+        let peer = address.to_string();
+        let since = self.outage(&peer).map_or_else(|| self.clock().elapsed(), |outage| outage.since);
+        let connect = || async { Ok(Connection::connect_until(&target, &options, deadline).await?) };
+        let opened = self.across_takeovers(connect).await;
+        match &opened {
+            Err(ClientError::Connection(error)) if error.is_retriable() => {
+                self.record_failure(&peer, since, error)
+            }
+            _ => self.record_success(&peer),
+        }
+        opened
     }
 }
 
@@ -492,82 +616,4 @@ fn is_served_by_any_broker(key: ApiKey) -> bool {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use klamm_protocol::ApiKey;
-    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
-    use klamm_protocol::messages::produce_request::ProduceRequest;
-    use klamm_test_support::mock_broker::listen;
-
-    use super::*;
-    use crate::fake::{Fake, MockResponse};
-
-    #[tokio::test]
-    async fn a_broker_that_hangs_up_fails_what_waits_and_is_called_anew() {
-        let bootstrap = Fake::bootstrap(|asked| match asked.key() {
-            ApiKey::Metadata if asked.connection == 0 => MockResponse::Close,
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            _ => asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
-        });
-        let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
-        assert_eq!(cluster.latest().controller, Some(BrokerId(7)));
-    }
-
-    #[tokio::test]
-    async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
-        let folder = tempfile::tempdir().unwrap();
-        let (stopped, alive) = (folder.path().join("stopped"), folder.path().join("alive"));
-        listen(&stopped, |_| MockResponse::Nothing);
-        listen(&alive, |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            _ => asked.answer(&MetadataResponse { controller_id: 7, ..Default::default() }),
-        });
-        let bootstrap = Bootstrap::Addresses(vec![Address::Unix(stopped), Address::Unix(alive)]);
-        let options =
-            ClientOptions { bootstrap_timeout: Duration::from_millis(600), ..ClientOptions::default() };
-        let cluster = Cluster::connect(bootstrap, options).await.unwrap();
-        assert_eq!(cluster.latest().controller, Some(BrokerId(7)));
-    }
-    #[tokio::test]
-    async fn a_broker_that_is_silent_and_fenced_is_waited_for_no_longer_than_it_takes_to_hear_so() {
-        let folder = tempfile::tempdir().unwrap();
-        let (stopped, alive) = (folder.path().join("stopped"), folder.path().join("alive"));
-        let broker = |id, path: &std::path::Path| MetadataResponseBroker {
-            node_id: id,
-            host: path.to_str().unwrap().into(),
-            ..Default::default()
-        };
-        let brokers = [broker(1, &stopped), broker(2, &alive)];
-        let (asked_first, all) = (AtomicUsize::new(0), brokers.to_vec());
-        listen(&stopped, move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            ApiKey::Metadata if asked_first.fetch_add(1, Ordering::SeqCst) == 0 => {
-                asked.answer(&MetadataResponse { brokers: all.clone(), ..Default::default() })
-            }
-            _ => MockResponse::Nothing,
-        });
-        // Fenced from the second Metadata request on.
-        let asked_second = AtomicUsize::new(0);
-        listen(&alive, move |asked| match asked.key() {
-            ApiKey::ApiVersions => asked.respond_api_versions(),
-            _ => {
-                let from = usize::from(asked_second.fetch_add(1, Ordering::SeqCst) > 0);
-                asked.answer(&MetadataResponse { brokers: brokers[from..].to_vec(), ..Default::default() })
-            }
-        });
-        let liveness_timeout = Duration::from_millis(20);
-        let cluster = Cluster::connect(
-            Bootstrap::Addresses(vec![Address::Unix(stopped)]),
-            ClientOptions { liveness_timeout, ..ClientOptions::default() },
-        );
-        let cluster = cluster.await.unwrap();
-        let connection = cluster.connection(BrokerId(1), Channel::Produce).await.unwrap();
-        let other = cluster.connection(BrokerId(1), Channel::Requests).await.unwrap();
-        let pending = connection.start(&ProduceRequest::default(), 9, Duration::from_secs(600)).unwrap();
-        let answer = cluster.await_response((BrokerId(1), &connection), pending.answer()).await;
-        assert!(matches!(&answer, Err(ConnectionError::Disconnected { .. })), "{answer:?}");
-        assert!(connection.broken().is_some() && other.broken().is_some());
-        assert_eq!(cluster.latest().brokers.len(), 1);
-    }
-}
+mod tests;

@@ -1,0 +1,164 @@
+//! The controller quorum: DescribeQuorum, AddRaftVoter and RemoveRaftVoter.
+
+use std::collections::BTreeSet;
+
+use klamm_protocol::messages::add_raft_voter_request::{AddRaftVoterRequest, Listener};
+use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
+use klamm_protocol::messages::describe_quorum_response::ReplicaState;
+use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
+use klamm_types::Uuid;
+
+use super::{TIMEOUT_MS, known};
+use crate::cluster::Cluster;
+use crate::error::{BrokerError, ClientError};
+
+const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// A controller listener.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct VoterEndpoint {
+    pub name: String,
+    pub host: String,
+    pub port: u16,
+}
+
+#[derive(Debug, Clone)]
+pub struct QuorumMember {
+    pub id: i32,
+    /// `leader`, `voter` or `observer`.
+    pub role: &'static str,
+    pub address: Option<String>,
+    pub directory: Option<Uuid>,
+    pub end_offset: Option<i64>,
+    pub last_fetch_ms: Option<i64>,
+    pub last_caught_up_ms: Option<i64>,
+}
+
+/// The quorum as its leader reports it.
+#[derive(Debug, Clone)]
+pub struct Quorum {
+    pub leader_epoch: i32,
+    pub high_watermark: i64,
+    /// The voters, then the observers.
+    pub nodes: Vec<QuorumMember>,
+}
+
+impl Quorum {
+    pub fn role(&self, id: i32) -> Option<&'static str> {
+        self.nodes.iter().find(|node| node.id == id).map(|node| node.role)
+    }
+
+    /// The voters, including the leader.
+    pub fn voters(&self) -> impl Iterator<Item = &QuorumMember> {
+        self.nodes.iter().filter(|node| node.role != "observer")
+    }
+
+    /// The followers that have not fetched since `before`, or have not reached its high watermark.
+    pub fn voters_idle_since(&self, before: &Self) -> BTreeSet<i32> {
+        let has_fetched = |voter: &QuorumMember| {
+            let earlier = before.voters().find(|earlier| earlier.id == voter.id);
+            voter.last_fetch_ms.is_some() && voter.last_fetch_ms != earlier.and_then(|it| it.last_fetch_ms)
+        };
+        let follows =
+            |voter: &QuorumMember| has_fetched(voter) && voter.end_offset >= Some(before.high_watermark);
+        self.voters()
+            .filter(|voter| voter.role != "leader" && !follows(voter))
+            .map(|voter| voter.id)
+            .collect()
+    }
+
+    pub fn leader(&self) -> Option<&QuorumMember> {
+        self.nodes.iter().find(|node| node.role == "leader")
+    }
+
+    pub fn lag(&self, member: &QuorumMember) -> Option<i64> {
+        Some((self.leader()?.end_offset? - member.end_offset?).max(0))
+    }
+}
+
+impl Cluster {
+    /// Retries while the quorum has no leader.
+    pub async fn quorum(&self) -> Result<Quorum, ClientError> {
+        self.retrying(|| self.quorum_now()).await
+    }
+
+    /// Like [`Cluster::quorum`], without retrying.
+    pub async fn quorum_now(&self) -> Result<Quorum, ClientError> {
+        let partitions = vec![PartitionData::default()];
+        let topics = vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions, ..Default::default() }];
+        let response = self.any(&DescribeQuorumRequest { topics, ..Default::default() }).await?;
+        let about = || "the quorum".to_owned();
+        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        let address_of = |id: i32| {
+            let listener = response.nodes.iter().find(|node| node.node_id == id)?.listeners.first()?;
+            Some(format!("{}:{}", listener.host, listener.port))
+        };
+        let member = |state: &ReplicaState, role| QuorumMember {
+            id: state.replica_id,
+            role,
+            address: address_of(state.replica_id),
+            directory: Some(state.replica_directory_id).filter(|id| !id.is_zero()),
+            end_offset: known(state.log_end_offset),
+            last_fetch_ms: known(state.last_fetch_timestamp),
+            last_caught_up_ms: known(state.last_caught_up_timestamp),
+        };
+        let mut quorum = Quorum { leader_epoch: -1, high_watermark: -1, nodes: Vec::new() };
+        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
+            BrokerError::check(partition.error_code, about, partition.error_message.as_deref())?;
+            quorum.leader_epoch = partition.leader_epoch;
+            quorum.high_watermark = partition.high_watermark;
+            for state in &partition.current_voters {
+                let role = if state.replica_id == partition.leader_id { "leader" } else { "voter" };
+                quorum.nodes.push(member(state, role));
+            }
+            quorum.nodes.extend(partition.observers.iter().map(|state| member(state, "observer")));
+        }
+        quorum.nodes.sort_by_key(|node| (node.role == "observer", node.id));
+        Ok(quorum)
+    }
+
+    pub async fn add_voter(
+        &self,
+        id: i32,
+        directory: Uuid,
+        endpoints: &[VoterEndpoint],
+    ) -> Result<(), ClientError> {
+        let (cluster_id, _) = self.registered_brokers().await?;
+        let listeners = endpoints.iter().map(|endpoint| Listener {
+            name: endpoint.name.as_str().into(),
+            host: endpoint.host.as_str().into(),
+            port: endpoint.port,
+            ..Default::default()
+        });
+        let request = AddRaftVoterRequest {
+            cluster_id: Some(cluster_id.into()),
+            timeout_ms: TIMEOUT_MS,
+            voter_id: id,
+            voter_directory_id: directory,
+            listeners: listeners.collect(),
+            ..Default::default()
+        };
+        let response = self.controller(&request).await?;
+        Ok(BrokerError::check(
+            response.error_code,
+            || format!("voter {id}"),
+            response.error_message.as_deref(),
+        )?)
+    }
+
+    pub async fn remove_voter(&self, id: i32, directory: Uuid) -> Result<(), ClientError> {
+        let (cluster_id, _) = self.registered_brokers().await?;
+        let request = RemoveRaftVoterRequest {
+            cluster_id: Some(cluster_id.into()),
+            voter_id: id,
+            voter_directory_id: directory,
+            ..Default::default()
+        };
+        let response = self.controller(&request).await?;
+        Ok(BrokerError::check(
+            response.error_code,
+            || format!("voter {id}"),
+            response.error_message.as_deref(),
+        )?)
+    }
+}

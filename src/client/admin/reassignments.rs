@@ -1,0 +1,144 @@
+//! Moves replicas and leaders: ListPartitionReassignments, AlterPartitionReassignments and ElectLeaders.
+
+use std::collections::BTreeMap;
+
+use klamm_protocol::messages::alter_partition_reassignments_request::{
+    AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
+};
+use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
+use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
+use klamm_types::TopicPartition;
+
+use super::{TIMEOUT_MS, by_topic, named};
+use crate::cluster::Cluster;
+use crate::error::{BrokerError, ClientError};
+
+/// A reassignment in progress.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Reassignment {
+    /// The union of the current and the target replicas.
+    pub replicas: Vec<i32>,
+    pub adding: Vec<i32>,
+    pub removing: Vec<i32>,
+}
+
+impl Reassignment {
+    pub fn target(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+    }
+
+    /// The replicas before the reassignment.
+    pub fn before(&self) -> Vec<i32> {
+        self.replicas.iter().copied().filter(|id| !self.adding.contains(id)).collect()
+    }
+}
+
+/// The election types of ElectLeaders, with their wire values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Election {
+    Preferred = 0,
+    Unclean = 1,
+}
+
+impl Cluster {
+    pub async fn list_reassignments(&self) -> Result<BTreeMap<TopicPartition, Reassignment>, ClientError> {
+        let request =
+            ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None, ..Default::default() };
+        let attempt = || async {
+            let response = self.controller(&request).await?;
+            let message = response.error_message.as_deref();
+            BrokerError::check(response.error_code, || "reassignments".to_owned(), message)?;
+            Ok(response)
+        };
+        let mut found = BTreeMap::new();
+        for topic in self.retrying(attempt).await?.topics {
+            for one in topic.partitions {
+                let reassignment = Reassignment {
+                    replicas: one.replicas,
+                    adding: one.adding_replicas,
+                    removing: one.removing_replicas,
+                };
+                found.extend(
+                    named(&topic.name, one.partition_index).map(|partition| (partition, reassignment)),
+                );
+            }
+        }
+        Ok(found)
+    }
+
+    /// Replicas of `None` cancel a reassignment. Returns the rejected partitions.
+    pub async fn alter_reassignments<'a>(
+        &self,
+        targets: impl Iterator<Item = (&'a TopicPartition, Option<&'a Vec<i32>>)>,
+    ) -> Result<BTreeMap<TopicPartition, BrokerError>, ClientError> {
+        let partitions = targets.map(|(partition, replicas)| {
+            let partition_index = partition.partition;
+            (
+                partition,
+                ReassignablePartition { partition_index, replicas: replicas.cloned(), ..Default::default() },
+            )
+        });
+        let request = AlterPartitionReassignmentsRequest {
+            timeout_ms: TIMEOUT_MS,
+            allow_replication_factor_change: true,
+            topics: by_topic(partitions, |name, partitions| ReassignableTopic {
+                name,
+                partitions,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut rejected = BTreeMap::new();
+        if request.topics.is_empty() {
+            return Ok(rejected);
+        }
+        // The request is idempotent, so it is safe to retry.
+        let attempt = || async {
+            let response = self.controller(&request).await?;
+            let message = response.error_message.as_deref();
+            BrokerError::check(response.error_code, || "the reassignment".to_owned(), message)?;
+            Ok(response)
+        };
+        for topic in self.retrying(attempt).await?.responses {
+            for result in &topic.partitions {
+                let Some(partition) = named(&topic.name, result.partition_index) else { continue };
+                let message = result.error_message.as_deref();
+                if let Err(error) = BrokerError::check(result.error_code, || partition.to_string(), message) {
+                    rejected.insert(partition, error);
+                }
+            }
+        }
+        Ok(rejected)
+    }
+
+    pub async fn elect_leaders(
+        &self,
+        election: Election,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<(TopicPartition, Result<(), BrokerError>)>, ClientError> {
+        let partitions = partitions.iter().map(|partition| (partition, partition.partition));
+        let topics = by_topic(partitions, |topic, partitions| TopicPartitions {
+            topic,
+            partitions,
+            ..Default::default()
+        });
+        let request = ElectLeadersRequest {
+            election_type: election as i8,
+            topic_partitions: Some(topics),
+            timeout_ms: TIMEOUT_MS,
+            ..Default::default()
+        };
+        let response = self.controller(&request).await?;
+        BrokerError::check(response.error_code, || "the election".to_owned(), None)?;
+        let mut results = Vec::new();
+        for topic in &response.replica_election_results {
+            for result in &topic.partition_result {
+                let Some(partition) = named(&topic.topic, result.partition_id) else { continue };
+                let message = result.error_message.as_deref();
+                let checked = BrokerError::check(result.error_code, || partition.to_string(), message);
+                results.push((partition, checked));
+            }
+        }
+        Ok(results)
+    }
+}
