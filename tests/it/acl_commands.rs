@@ -5,7 +5,7 @@ use std::process::Stdio;
 
 use klamm_config::STANDARD_AUTHORIZER;
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 /// A broker where only nobody in particular may do everything, and a listener where anna logs in.
 pub fn start() -> (Serving, String) {

@@ -30,6 +30,7 @@ use klamm_types::Uuid;
 use tokio::io::AsyncWriteExt as _;
 
 use crate::harness::{Client, TestBroker, batch, batch_at, name_of, now_ms};
+use crate::support::eventually;
 
 fn versions<R: Request>() -> std::ops::RangeInclusive<i16> {
     R::KEY.api().versions()
@@ -501,16 +502,15 @@ async fn retention_moves_the_log_start_and_a_delayed_delete_removes_the_folder()
     let earliest = ListOffsetsPartition { timestamp: -2, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic { name: Str::from("t"), partitions: vec![earliest], ..Default::default() };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-    while client.ask_latest(&request).await.topics[0].partitions[0].offset < 10 {
-        tokio::task::yield_now().await;
-    }
+    eventually("retention has run", async || {
+        client.ask_latest(&request).await.topics[0].partitions[0].offset >= 10
+    })
+    .await;
     delete(&mut client, "t").await;
     let is_there = || {
         std::fs::read_dir(broker.dir())
             .unwrap()
             .any(|it| it.unwrap().file_name().to_str().unwrap().starts_with("t-0"))
     };
-    while is_there() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the files are removed", async || !is_there()).await;
 }

@@ -1,7 +1,7 @@
 //! `topics`, `configs`, `offsets`, `log-dirs` and `bench` against a running broker, and beside it on its
 //! directory.
 
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 #[test]
 fn topics_live_from_creation_to_deletion() {

@@ -25,6 +25,7 @@ use tokio::net::UnixStream;
 
 use crate::harness::Client;
 use crate::kafka_metadata::{append_batch, image_of, remove_guards, values};
+use crate::support::eventually;
 
 pub const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
 
@@ -214,9 +215,7 @@ pub async fn deleted_besides(directory: &Path, layers: Layers) -> Vec<String> {
     let before = first_segments(directory);
     let broker = start_with(&[directory], layers).await.unwrap();
     let sentinel = "codec-none-0";
-    while first_segments(directory)[sentinel] == before[sentinel] {
-        tokio::task::yield_now().await;
-    }
+    eventually("retention has run", async || first_segments(directory)[sentinel] != before[sentinel]).await;
     broker.shutdown().await.unwrap();
     let after = first_segments(directory);
     let is_gone = |name: &&String| before[*name] != after[*name] && *name != sentinel;

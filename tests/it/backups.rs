@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::serving::{Said, Serving, klamm, run, send_signal};
+use crate::support::{Process, Said, Serving, klamm, run, run_with_input};
 
 const EVERYTHING: &str = "%p %o %T %k %s\n";
 
@@ -23,17 +22,10 @@ fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn feed(command: &mut Command, input: &str) {
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let ended = child.wait_with_output().unwrap();
-    assert!(ended.status.success(), "{ended:?}");
-}
-
 fn produce(broker: &Serving, line: &str, numbers: std::ops::Range<u32>) {
     let lines: String = numbers.map(|number| format!("{}:{number}\n", number % 3)).collect();
-    feed(klamm().args(["produce", "-K", ":", "-b", broker.address()]).args(words(line)), &lines);
+    run_with_input(klamm().args(["produce", "-K", ":", "-b", broker.address()]).args(words(line)), &lines)
+        .well();
 }
 
 fn on(dir: &Path, line: &str) -> Said {
@@ -161,7 +153,7 @@ fn a_backup_continues_only_in_its_own_untouched_directory() {
     assert!(into(&other, scene.dir()).failed(1).contains("is a backup of cluster"));
     assert!(files(scene.dir()) == before);
     let written = scene.copy();
-    feed(klamm().args(["produce", "t", "-d"]).arg(written.path()), "one more\n");
+    run_with_input(klamm().args(["produce", "t", "-d"]).arg(written.path()), "one more\n").well();
     assert!(into(&scene.source, written.path()).failed(1).contains("has been written to since"));
     let damaged = scene.copy();
     fs::remove_dir_all(damaged.path().join("t-0")).unwrap();
@@ -405,7 +397,8 @@ fn nothing_expires_in_a_backup_until_it_is_released() {
     let count =
         || ["consume old -e", "consume keyed -e"].map(|line| on(copy.path(), line).well().lines().count());
     // Each command that writes ends with retention and compaction.
-    feed(klamm().args(words("produce keyed -K : -d")).arg(copy.path()), "in:a new segment\n");
+    run_with_input(klamm().args(words("produce keyed -K : -d")).arg(copy.path()), "in:a new segment\n")
+        .well();
     on(copy.path(), "configs set topic:old retention.ms=1").well();
     on(copy.path(), "topics create one").well();
     assert_eq!(count(), [9, 10]);
@@ -430,8 +423,8 @@ fn a_backup_that_follows_excludes_a_second_one_and_resumes_after_a_kill() {
     let scene = Scene::new("");
     for (signal, topic) in [(Signal::SIGKILL, "first"), (Signal::SIGTERM, "second")] {
         let mut command = scene.command(&words("--follow --interval 20ms --json"));
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut rounds = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let mut backup = Process::start(&mut command);
+        let mut rounds = std::iter::from_fn(|| backup.try_line());
         rounds.next().unwrap();
         assert!(scene.back_up(&[]).failed(1).contains("in use"));
         produce(&scene.source, topic, 0..7);
@@ -446,9 +439,7 @@ fn a_backup_that_follows_excludes_a_second_one_and_resumes_after_a_kill() {
         rounds.find(has_topic).unwrap();
         assert_eq!(scene.saved(topic), scene.given(topic));
         rounds.nth(15).unwrap();
-        send_signal(child.id(), signal);
-        rounds.for_each(drop);
-        assert_eq!(child.wait().unwrap().success(), signal == Signal::SIGTERM);
+        assert_eq!(backup.stop_with(signal).code == Some(0), signal == Signal::SIGTERM);
     }
     let lists = files(scene.dir()).into_keys().filter(|path| path.to_string_lossy().contains("backup-run-"));
     assert!((10..=11).contains(&lists.count()));

@@ -1,12 +1,11 @@
 //! `klamm check`: each way in which a client does not come to work has its own line.
 
 use std::net::TcpListener;
-use std::time::{Duration, Instant};
 
 use klamm_config::STANDARD_AUTHORIZER;
 
 use crate::ports::closed_port;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Said, Serving, klamm, run};
 
 /// Checks `address` with these client properties, and more.
 fn check(address: &str, properties: &[&str], more: &[&str]) -> Said {
@@ -50,11 +49,10 @@ fn a_cluster_that_works_is_all_ok() {
 fn a_port_that_refuses_and_one_that_says_nothing_are_told_apart_in_time() {
     assert_fails_at(&check(&closed_port(), &[], &[]), "port", "Connection refused");
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
-    let begun = Instant::now();
+
     let mut command = klamm();
     command.args(["check", "--timeout", "300ms", "-b", &mute.local_addr().unwrap().to_string()]);
-    assert_eq!(obstacle(&run(&mut command)).0, "versions");
-    assert!(begun.elapsed() < Duration::from_secs(5));
+    assert_fails_at(&Process::start(command.args(NO_CLIENT_TIMEOUTS)).wait(), "versions", "timed out");
 }
 
 #[test]

@@ -4,12 +4,11 @@ use std::io::Read;
 use std::net::TcpListener;
 use std::path::Path;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
 use crate::ports::closed_port;
-use crate::serving::{Serving, klamm, run, send_signal};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Serving, klamm, run};
 
 /// A log with records.
 const FIRST_SEGMENT: &[u8] = include_bytes!("../../testdata/kafka/clean/segments-0/00000000000000000000.log");
@@ -45,27 +44,24 @@ fn a_full_disk_behind_stdout_is_a_failure() {
 fn an_interrupt_is_130() {
     // Accepts in the kernel, and never answers.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
-    let mut child = klamm()
-        .args(["topics", "list", "--timeout", "60s", "-b", &mute.local_addr().unwrap().to_string()])
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let address = mute.local_addr().unwrap().to_string();
+    let mut waiting = Process::start(klamm().args(["topics", "list", "--timeout", "60s", "-b", &address]));
     // The handler is there before the first byte is sent.
     let (mut connection, _) = mute.accept().unwrap();
     connection.read_exact(&mut [0; 4]).unwrap();
-    send_signal(child.id(), Signal::SIGINT);
-    assert_eq!(child.wait().unwrap().code(), Some(130));
+    waiting.stop_with(Signal::SIGINT).failed(130);
 }
 
 #[test]
 fn a_broker_that_cannot_be_reached_is_given_up_after_the_timeout() {
     let gone = closed_port();
-    let begun = Instant::now();
-    let ended = klamm().args(["topics", "list", "--timeout", "300ms", "-b", &gone]).output().unwrap();
-    assert!(begun.elapsed() < Duration::from_secs(5));
-    assert_eq!(ended.status.code(), Some(1));
-    let said = String::from_utf8(ended.stderr).unwrap();
-    assert!(said.contains(&gone) && said.contains("Connection refused"), "{said}");
+    let mut command = klamm();
+    command.args(["topics", "list", "--timeout", "300ms", "-b", &gone]).args(NO_CLIENT_TIMEOUTS);
+    let said = Process::start(&mut command).wait().failed(1);
+    assert!(
+        said.contains(&gone) && said.contains("Connection refused") && said.contains("timed out"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -73,8 +69,8 @@ fn the_environment_says_where_to_unless_it_says_two_places() {
     let list = |variables: &[(&str, &str)]| {
         let mut command = klamm();
         command.args(["topics", "list"]).envs(variables.iter().copied());
-        let ended = command.output().unwrap();
-        (ended.status.code(), String::from_utf8(ended.stdout).unwrap())
+        let ended = run(&mut command);
+        (ended.code, ended.out)
     };
     let dir = ("KLAMM_DIR", "testdata/kafka/cluster-node");
     let bootstrap = ("KLAMM_BOOTSTRAP", "127.0.0.1:1");

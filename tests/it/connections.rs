@@ -17,6 +17,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::Notify;
 
+use crate::support::eventually;
+
 /// Answers each frame with itself. A frame that begins with `w` waits for a notice first, `c` closes, `s`
 /// is silent, `h` holds the client back for [`PAUSE`].
 struct Echo {
@@ -128,9 +130,7 @@ async fn answers_leave_in_order_while_later_requests_are_served() {
     for payload in payloads {
         stream.write_all(&framed(payload)).await.unwrap();
     }
-    while fixture.echo.seen.lock().len() < payloads.len() {
-        tokio::task::yield_now().await;
-    }
+    eventually("all requests have arrived", async || fixture.echo.seen.lock().len() >= payloads.len()).await;
     assert!(stream.try_read(&mut [0]).is_err(), "nothing overtakes the answer that waits");
     fixture.echo.notice.notify_one();
     assert_eq!(read_frame(&mut stream).await, b"wait-one");
@@ -169,9 +169,7 @@ async fn limits_no_more_requests_are_taken_than_may_be_unanswered() {
     let mut stream = fixture.connect();
     let wire: Vec<u8> = (0..10).flat_map(|_| framed(b"wait----")).collect();
     stream.write_all(&wire).await.unwrap();
-    while fixture.echo.seen.lock().len() < 3 {
-        tokio::task::yield_now().await;
-    }
+    eventually("three requests have arrived", async || fixture.echo.seen.lock().len() >= 3).await;
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
@@ -206,9 +204,7 @@ async fn limits_large_frames_share_the_budget_and_all_get_through() {
     for client in clients.collect::<Vec<_>>() {
         client.await.unwrap();
     }
-    while fixture.budget.used() > 0 {
-        tokio::task::yield_now().await;
-    }
+    eventually("the budget is released", async || fixture.budget.used() == 0).await;
 }
 
 #[tokio::test]
@@ -280,13 +276,12 @@ async fn limits_an_address_beyond_its_quota_is_closed_at_once() {
     assert!(!matches!(second.read(&mut [0]).await, Ok(1..)));
     drop(first);
     // The place is free when the broker has seen the end of the first connection.
-    loop {
+    eventually("a connection is accepted again", async || {
         let mut third = TcpStream::connect(&address).await.unwrap();
         let _ = third.write_all(&framed(b"accepted")).await;
-        if third.read_i32().await.is_ok() {
-            break;
-        }
-    }
+        third.read_i32().await.is_ok()
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -297,9 +292,7 @@ async fn a_stop_answers_what_was_read_and_ends_every_connection() {
     fixture.gate.open(listener);
     let mut stream = UnixStream::connect(&path).await.unwrap();
     stream.write_all(&framed(b"wait----")).await.unwrap();
-    while fixture.echo.seen.lock().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the request has arrived", async || !fixture.echo.seen.lock().is_empty()).await;
     let closing = tokio::spawn(fixture.gate.close(Duration::from_secs(10)));
     tokio::task::yield_now().await;
     fixture.echo.notice.notify_one();

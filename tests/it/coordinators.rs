@@ -8,6 +8,7 @@ use klamm_protocol::messages::offset_commit_request::{
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequest, OffsetFetchRequestGroup};
 
 use crate::harness::{TestBroker, name_of};
+use crate::support::{Deadline, eventually};
 
 #[tokio::test]
 async fn coordinators_are_found_as_old_versions_say_it() {
@@ -44,7 +45,8 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     let find = FindCoordinatorRequest { coordinator_keys: vec![Str::from("g")], ..Default::default() };
-    while client.ask(4, &find).await.coordinators[0].error_code != 0 {}
+    eventually("there is a coordinator", async || client.ask(4, &find).await.coordinators[0].error_code == 0)
+        .await;
     let commit = |committed_offset| OffsetCommitRequest {
         group_id: Str::from("g"),
         generation_id_or_member_epoch: -1,
@@ -55,8 +57,11 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
         }],
         ..OffsetCommitRequest::default()
     };
+    // Without pauses, so that requests arrive while the coordinator loads.
+    let deadline = Deadline::new("the coordinator is loaded");
     let mut next = 1;
     while next <= COMMITS {
+        deadline.check();
         let code = client.ask(9, &commit(next)).await.topics[0].partitions[0].error_code;
         match name_of(code) {
             "NONE" => next += 1,
@@ -69,6 +74,7 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
         let group = OffsetFetchRequestGroup { group_id: Str::from("g"), topics: None, ..Default::default() };
         let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
         let group = loop {
+            deadline.check();
             let group = client.ask(9, &request).await.groups.remove(0);
             match name_of(group.error_code) {
                 "NONE" => break group,

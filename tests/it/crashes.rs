@@ -1,11 +1,11 @@
 //! The real program as a process: killed under load, stopped in order, started where it cannot start.
 
 use std::collections::VecDeque;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
@@ -15,72 +15,38 @@ use nix::sys::signal::Signal;
 use tokio::net::UnixStream;
 
 use crate::harness::{Client, TestBroker, batch, idempotent, name_of, produce_request};
-use crate::serving::send_signal;
+use crate::support::{KLAMM, Serving, klamm, run};
 
-/// A `klamm serve` that dies with its test.
-struct Server {
-    child: Child,
-    socket: PathBuf,
-    ready: String,
+fn serve_command(mut program: Command, dir: &Path, extra: &[&str]) -> Command {
+    program.args(["serve", "-d"]).arg(dir).args(extra).env_remove("KLAMM_BOOTSTRAP").env("KLAMM_LOG", "warn");
+    program
 }
 
-impl Server {
-    fn command(dir: &Path, extra: &[&str]) -> Command {
-        Self::command_of(Command::new(env!("CARGO_BIN_EXE_klamm")), dir, extra)
-    }
-
-    fn command_of(mut command: Command, dir: &Path, extra: &[&str]) -> Command {
-        command
-            .arg("serve")
-            .arg("-d")
-            .arg(dir)
-            .args(extra)
-            .env_remove("KLAMM_BOOTSTRAP")
-            .env("KLAMM_LOG", "warn");
-        command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        command
-    }
-
-    /// Starts on `dir` and waits for the ready line.
-    fn start(dir: &Path) -> Self {
-        Self::start_of(Command::new(env!("CARGO_BIN_EXE_klamm")), dir)
-    }
-
-    /// The same, with SIGHUP as `env` sets it up (`--default-signal=HUP`, `--ignore-signal=HUP`).
-    fn start_with_hangup(dir: &Path, hangup: &str) -> Self {
-        let mut program = Command::new("env");
-        program.arg(hangup).arg(env!("CARGO_BIN_EXE_klamm"));
-        Self::start_of(program, dir)
-    }
-
-    fn start_of(program: Command, dir: &Path) -> Self {
-        let socket = dir.with_extension("socket");
-        let listen = format!("unix:{}", socket.display());
-        let mut command = Self::command_of(program, dir, &["--listen", &listen]);
-        let mut child = command.stderr(Stdio::inherit()).spawn().unwrap();
-        let mut ready = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-        Self { child, socket, ready }
-    }
-
-    async fn connect(&self) -> Client {
-        Client::over(UnixStream::connect(&self.socket).await.unwrap())
-    }
-
-    fn signal(&self, signal: Signal) {
-        send_signal(self.child.id(), signal);
-    }
-
-    fn wait(&mut self) -> Option<i32> {
-        self.child.wait().unwrap().code()
-    }
+fn socket_of(dir: &Path) -> PathBuf {
+    dir.with_extension("socket")
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn serve(dir: &Path) -> Serving {
+    serve_by(klamm(), dir)
+}
+
+fn serve_by(program: Command, dir: &Path) -> Serving {
+    Serving::of(&mut serve_command(
+        program,
+        dir,
+        &["--listen", &format!("unix:{}", socket_of(dir).display())],
+    ))
+}
+
+/// With SIGHUP as `env` sets it up (`--default-signal=HUP`, `--ignore-signal=HUP`).
+fn serve_with_hangup(dir: &Path, hangup: &str) -> Serving {
+    let mut program = Command::new("env");
+    program.args([hangup, KLAMM]);
+    serve_by(program, dir)
+}
+
+async fn connect(dir: &Path) -> Client {
+    Client::over(UnixStream::connect(socket_of(dir)).await.unwrap())
 }
 
 fn random() -> u64 {
@@ -133,15 +99,15 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
     let (seed, folder) = (random(), tempfile::tempdir().unwrap());
     eprintln!("seed {seed}");
     let dir = folder.path().join("data");
-    let mut server = Server::start(&dir);
-    let mut client = server.connect().await;
+    let mut server = serve(&dir);
+    let mut client = connect(&dir).await;
     client.create_topic("plain", 1, &[("segment.bytes", "1048576")]).await;
     client.create_topic("once", 1, &[("segment.bytes", "1048576")]).await;
     let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
     let producer = client.ask(4, &request).await.producer_id;
     let (mut plain, mut once) = (Sent::default(), Sent::default());
     for round in 0..5 {
-        let (to_plain, to_once) = (server.connect().await, server.connect().await);
+        let (to_plain, to_once) = (connect(&dir).await, connect(&dir).await);
         let pause = Duration::from_millis((seed >> (round * 8)) % 250 + 20);
         let killer = async {
             tokio::time::sleep(pause).await;
@@ -155,10 +121,10 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
             killer
         );
         server.wait();
-        server = Server::start(&dir);
+        server = serve(&dir);
     }
-    let mut client = server.connect().await;
-    let mut last = server.connect().await;
+    let mut client = connect(&dir).await;
+    let mut last = connect(&dir).await;
     for number in once.unanswered.clone() {
         once.send(&mut last, "once", Some(producer), number).await;
         assert_eq!(last.receive::<ProduceRequest>().await.responses[0].partition_responses[0].error_code, 0);
@@ -196,16 +162,16 @@ async fn a_clean_restart_reads_only_the_ends_of_the_logs() {
 fn sigterm_leaves_a_clean_directory_and_exit_0() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
-    let mut server = Server::start(&dir);
-    assert!(server.ready.starts_with("ready node=1 listener=unix:"), "{}", server.ready);
+    let mut server = serve(&dir);
+    assert!(server.ready_line().starts_with("ready node=1 listener=unix:"), "{}", server.ready_line());
     server.signal(Signal::SIGTERM);
-    assert_eq!(server.wait(), Some(0));
+    assert_eq!(server.wait().code, Some(0));
     assert!(dir.join(".kafka_cleanshutdown").exists());
-    assert!(!server.socket.exists());
-    let mut server = Server::start(&dir);
+    assert!(!socket_of(&dir).exists());
+    let mut server = serve(&dir);
     assert!(!dir.join(".kafka_cleanshutdown").exists(), "a running broker's directory is not clean");
     server.signal(Signal::SIGINT);
-    assert_eq!(server.wait(), Some(130));
+    assert_eq!(server.wait().code, Some(130));
     assert!(dir.join(".kafka_cleanshutdown").exists());
 }
 
@@ -220,36 +186,36 @@ fn systemd_hears_when_the_broker_is_ready_and_when_it_stops() {
         let length = systemd.recv(&mut heard).unwrap();
         assert_eq!(&heard[..length], said.as_bytes());
     };
-    let mut program = Command::new(env!("CARGO_BIN_EXE_klamm"));
+    let mut program = klamm();
     program.env("NOTIFY_SOCKET", &place);
-    let mut server = Server::start_of(program, &folder.path().join("data"));
+    let mut server = serve_by(program, &folder.path().join("data"));
     hears("READY=1");
     server.signal(Signal::SIGTERM);
     hears("STOPPING=1");
-    assert_eq!(server.wait(), Some(0));
+    assert_eq!(server.wait().code, Some(0));
 }
 
 #[tokio::test]
 async fn a_terminal_that_closes_stops_the_broker_in_order_unless_it_was_started_to_ignore_that() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
-    let mut server = Server::start_with_hangup(&dir, "--default-signal=HUP");
+    let mut server = serve_with_hangup(&dir, "--default-signal=HUP");
     server.signal(Signal::SIGHUP);
-    assert_eq!(server.wait(), Some(0));
+    assert_eq!(server.wait().code, Some(0));
     assert!(dir.join(".kafka_cleanshutdown").exists());
-    let mut server = Server::start_with_hangup(&dir, "--ignore-signal=HUP");
+    let mut server = serve_with_hangup(&dir, "--ignore-signal=HUP");
     server.signal(Signal::SIGHUP);
-    server.connect().await.create_topic("t", 1, &[]).await;
+    connect(&dir).await.create_topic("t", 1, &[]).await;
     server.signal(Signal::SIGTERM);
-    assert_eq!(server.wait(), Some(0));
+    assert_eq!(server.wait().code, Some(0));
 }
 
 #[tokio::test]
 async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_in_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
-    let mut server = Server::start(&dir);
-    let mut client = server.connect().await;
+    let mut server = serve(&dir);
+    let mut client = connect(&dir).await;
     client.create_topic("t", 2, &[]).await;
     for value in [&b"one"[..], b"two"] {
         client.produce("t", 0, batch([value])).await;
@@ -258,60 +224,52 @@ async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_
     for _ in 0..5 {
         server.signal(Signal::SIGTERM);
     }
-    assert_eq!(server.wait(), Some(0));
+    assert_eq!(server.wait().code, Some(0));
     assert!(dir.join(".kafka_cleanshutdown").exists());
 
     let recovered = |said: &str| said.lines().filter(|line| line.contains("recovered after")).count();
-    let serve = |end: Signal| {
-        let listen = format!("unix:{}", dir.with_extension("socket").display());
-        let mut command = Server::command(&dir, &["--listen", &listen]);
-        let mut child = command.env("KLAMM_LOG", "info").spawn().unwrap();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
-        send_signal(child.id(), end);
-        let mut said = String::new();
-        child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-        child.wait().unwrap();
-        said
+    let log_until = |end: Signal| {
+        Serving::at(&dir, &["--listen", &format!("unix:{}", socket_of(&dir).display())]).stop_with(end).err
     };
-    let said = serve(Signal::SIGKILL);
+    let said = log_until(Signal::SIGKILL);
     assert_eq!(recovered(&said), 0, "{said}");
-    let said = serve(Signal::SIGTERM);
+    let said = log_until(Signal::SIGTERM);
     assert_eq!(recovered(&said), 1, "{said}");
     assert!(said.contains("142B in 2 segments of 2 logs checked, nothing truncated in "), "{said}");
     assert!(!said.contains("conflicting leader epochs"), "{said}");
 }
 
-fn run(command: &mut Command) -> (Option<i32>, String) {
-    let Output { status, stderr, .. } = command.output().unwrap();
-    (status.code(), String::from_utf8_lossy(&stderr).into_owned())
+fn failed_start(dir: &Path, extra: &[&str]) -> (Option<i32>, String) {
+    let output = run(&mut serve_command(klamm(), dir, extra));
+    (output.code, output.err)
 }
 
 #[test]
 fn a_start_that_cannot_be_says_what_is_in_the_way() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
-    let server = Server::start(&dir);
-    let (code, said) = run(&mut Server::command(&dir, &["--listen", "127.0.0.1:0"]));
+    let server = serve(&dir);
+    let (code, said) = failed_start(&dir, &["--listen", "127.0.0.1:0"]);
     assert_eq!(code, Some(1));
     assert!(said.contains("data is in use by another broker"), "{said}");
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
-    let (code, said) = run(&mut Server::command(&folder.path().join("other"), &["--listen", &address]));
+    let (code, said) = failed_start(&folder.path().join("other"), &["--listen", &address]);
     assert_eq!(code, Some(1));
     assert!(said.contains(&address) && said.contains("in use"), "{said}");
     drop(server);
-    let (code, said) = run(&mut Server::command(&dir, &["--node", "7"]));
+    let (code, said) = failed_start(&dir, &["--node", "7"]);
     assert_eq!(code, Some(1));
     assert!(said.contains("node 1") && said.contains('7'), "{said}");
     for wrong in [&["--set", "no.such.key=1"][..], &["--listen", "nonsense"], &["--set", "num.partitions=x"]]
     {
-        let (code, said) = run(&mut Server::command(&dir, wrong));
+        let (code, said) = failed_start(&dir, wrong);
         assert_eq!(code, Some(2), "{wrong:?}: {said}");
     }
     let meta = dir.join("meta.properties");
     let newer = std::fs::read_to_string(&meta).unwrap().replace("version=1", "version=9");
     std::fs::write(&meta, newer).unwrap();
-    let (code, said) = run(&mut Server::command(&dir, &[]));
+    let (code, said) = failed_start(&dir, &[]);
     assert_eq!(code, Some(1));
     assert!(said.contains("meta.properties") && said.contains('9'), "{said}");
 }
@@ -319,18 +277,12 @@ fn a_start_that_cannot_be_says_what_is_in_the_way() {
 #[test]
 fn limits_a_tls_hello_on_a_plain_port_costs_one_log_line() {
     let folder = tempfile::tempdir().unwrap();
-    let mut child =
-        Server::command(&folder.path().join("data"), &["--listen", "127.0.0.1:0"]).spawn().unwrap();
-    let mut ready = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-    let address = ready.trim().rsplit_once("listener=").unwrap().1;
-    let mut stream = TcpStream::connect(address).unwrap();
+    let server =
+        Serving::of(&mut serve_command(klamm(), &folder.path().join("data"), &["--listen", "127.0.0.1:0"]));
+    let mut stream = TcpStream::connect(server.address()).unwrap();
     stream.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]).unwrap();
     assert!(!matches!(stream.read(&mut [0]), Ok(1..)));
-    send_signal(child.id(), Signal::SIGTERM);
-    let mut said = String::new();
-    child.stderr.take().unwrap().read_to_string(&mut said).unwrap();
-    child.wait().unwrap();
+    let said = server.stop();
     assert_eq!(said.lines().count(), 1, "{said}");
     assert!(said.contains("TLS") && said.contains("127.0.0.1"), "{said}");
 }

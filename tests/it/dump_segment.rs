@@ -3,7 +3,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Output;
+
+use crate::support::klamm;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -11,13 +13,7 @@ fn root() -> &'static Path {
 
 /// Runs the command in the project's root, as Kafka's was run.
 fn dump(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_klamm"))
-        .arg("dump-segment")
-        .args(args)
-        .env_remove("KLAMM_DIR")
-        .current_dir(root())
-        .output()
-        .unwrap()
+    klamm().arg("dump-segment").args(args).current_dir(root()).output().unwrap()
 }
 
 fn stdout(args: &[&str]) -> String {

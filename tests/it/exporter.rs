@@ -1,12 +1,11 @@
 //! `klamm metrics` of a running broker: printed, and served to somebody who scrapes.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Stdio};
 
 use nix::sys::signal::Signal;
 
-use crate::serving::{Serving, klamm, send_signal};
+use crate::support::{Process, Serving, klamm};
 
 /// A broker with five records in `orders`, of which group `billing` has read two.
 fn broker() -> Serving {
@@ -49,9 +48,9 @@ fn a_cluster_has_the_figures_of_kafka_exporter_and_lag_in_seconds() {
     assert!(some.contains("__consumer_offsets") && !some.contains("orders") && !some.contains("billing"));
 }
 
-/// `klamm metrics --listen`, ended when it is dropped.
+/// `klamm metrics --listen`.
 struct Exporter {
-    child: Child,
+    process: Process,
     address: String,
 }
 
@@ -59,11 +58,10 @@ impl Exporter {
     fn start(bootstrap: &str) -> Self {
         let mut command = klamm();
         command.args(["metrics", "--listen", "127.0.0.1:0", "--timeout", "1s", "-b", bootstrap]);
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut said = String::new();
-        BufReader::new(child.stderr.take().unwrap()).read_line(&mut said).unwrap();
+        let process = Process::start(&mut command);
+        let said = process.log_line();
         let address = said.trim().rsplit_once("http://").and_then(|(_, url)| url.strip_suffix("/metrics"));
-        Self { address: address.unwrap_or_else(|| panic!("{said}")).to_owned(), child }
+        Self { address: address.unwrap_or_else(|| panic!("{said}")).to_owned(), process }
     }
 
     fn get(&self, path: &str) -> String {
@@ -72,13 +70,6 @@ impl Exporter {
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
         answer
-    }
-}
-
-impl Drop for Exporter {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -98,6 +89,5 @@ fn a_scrape_has_the_figures_of_now_and_outlives_the_broker() {
     assert!(without.starts_with("HTTP/1.1 503 ") && without.contains("no broker is available"), "{without}");
     assert!(exporter.get("/healthz").starts_with("HTTP/1.1 200 "));
     assert!(exporter.get("/other").starts_with("HTTP/1.1 404 "));
-    send_signal(exporter.child.id(), Signal::SIGTERM);
-    assert_eq!(exporter.child.wait().unwrap().code(), Some(0));
+    exporter.process.stop_with(Signal::SIGTERM).well();
 }

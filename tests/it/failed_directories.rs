@@ -16,6 +16,7 @@ use klamm_test_support::faulty_disk::FaultyDisk as MemoryDisk;
 
 use crate::harness::{Client, TestBroker, batch, name_of, produce_request};
 use crate::storage::hostile::{Faults, FaultyDisk};
+use crate::support::eventually;
 
 /// A broker on directories that `faults` rules over.
 async fn broker(dirs: usize) -> (TestBroker, Arc<Faults>) {
@@ -127,10 +128,10 @@ async fn a_failed_directory_is_recorded_and_leads_again_once_it_is_back() {
     let lost = (-1, vec![], vec![1]);
     let leads = (1, vec![1], vec![]);
     // The answer to the producer does not wait for the record.
-    let mut recorded = eligible(&mut client).await;
-    while recorded[sick as usize] != lost {
-        recorded = eligible(&mut client).await;
-    }
+    let recorded = eventually("the failure is recorded", async || {
+        Some(eligible(&mut client).await).filter(|recorded| recorded[sick as usize] == lost)
+    })
+    .await;
     assert_eq!(recorded[well as usize], leads);
     let _ = broker.try_stop().await;
     faults.writes.store(false, Ordering::Relaxed);

@@ -1,7 +1,5 @@
 //! Fetch as a consumer sees it: limits, waiting, sessions, isolation, epochs.
 
-use std::time::Duration;
-
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::messages::produce_request::ProduceRequest;
@@ -10,6 +8,7 @@ use klamm_record::batches;
 use klamm_types::Uuid;
 
 use crate::harness::{TestBroker, batch, name_of, produce_request};
+use crate::support::PATIENCE;
 
 /// A fetch of one partition by name (up to version 12) or id, answered at once.
 fn fetch(topic: &str, id: Uuid, partitions: &[(i32, i64)]) -> FetchRequest {
@@ -185,7 +184,7 @@ async fn a_poll_ends_empty_when_its_time_is_over_or_the_broker_stops() {
     // The next answer shows that the poll has been taken in.
     let mut other = broker.connect();
     other.create_topic("u", 1, &[]).await;
-    let stopping = tokio::time::timeout(Duration::from_secs(10), broker.stop());
+    let stopping = tokio::time::timeout(PATIENCE, broker.stop());
     let (stopped, response) = tokio::join!(stopping, client.receive::<FetchRequest>());
     stopped.unwrap();
     assert_eq!(offsets(only(&response)), []);

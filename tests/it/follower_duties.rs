@@ -21,7 +21,8 @@ use klamm_storage::{Checkpoint, Disk as _, FileKind, Log, LogDirContext, LogOpti
 use klamm_types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
 
 use crate::harness::{self, TestBroker, name_of};
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::eventually;
 
 const NOW_MS: i64 = 1_800_000_000_000;
 

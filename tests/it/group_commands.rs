@@ -1,11 +1,11 @@
 //! `consume -g` and `groups` against a running broker, and beside it on its directory.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
 
-use crate::serving::{Said, Serving, klamm, run, send_signal};
+use crate::support::{Process, Said, Serving, klamm, run, send_signal};
 
 const PROTOCOLS: [&str; 2] = ["group.protocol=classic", "group.protocol=consumer"];
 
@@ -37,10 +37,15 @@ fn total_lag(broker: &Serving) -> i64 {
     broker.ask(&["groups", "lag", "g", "--total", "--json"]).json()[0]["lag"].as_i64().unwrap()
 }
 
-fn spawn(broker: &Serving, more: &[&str]) -> Child {
+fn member(broker: &Serving, more: &[&str]) -> Command {
     let mut command = klamm();
     command.args(["consume", "t", "-g", "g", "-b", broker.address()]).args(more);
-    command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    command
+}
+
+/// For a test that reads the pipe byte by byte.
+fn spawn(broker: &Serving, more: &[&str]) -> Child {
+    member(broker, more).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 #[test]
@@ -124,18 +129,14 @@ fn signals_leave_the_group_with_everything_committed() {
         for protocol in PROTOCOLS {
             let broker = serving();
             produce(&broker, 1..=5);
-            let mut child = spawn(&broker, &["-X", protocol]);
-            let mut lines = BufReader::new(child.stdout.take().unwrap());
-            for _ in 0..5 {
-                lines.read_line(&mut String::new()).unwrap();
-            }
+            let mut reader = Process::start(&mut member(&broker, &["-X", protocol]));
+            reader.lines(5);
             let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
             assert_eq!(described[0]["members"].as_array().unwrap().len(), 1);
             let refused =
                 broker.ask(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"]).failed(1);
             assert!(refused.contains("stop its members first"), "{refused}");
-            send_signal(child.id(), signal);
-            assert_eq!(child.wait().unwrap().code(), Some(code), "{signal} {protocol}");
+            assert_eq!(reader.stop_with(signal).code, Some(code), "{signal} {protocol}");
             let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
             assert_eq!((&described[0]["state"], total_lag(&broker)), (&"Empty".into(), 0));
         }
@@ -146,19 +147,14 @@ fn signals_leave_the_group_with_everything_committed() {
 fn a_second_signal_does_not_wait_for_a_broker_that_stands_still() {
     let broker = serving();
     produce(&broker, 1..=5);
-    let mut child = spawn(&broker, &["-X", "auto.commit.interval.ms=600000"]);
-    let mut lines = BufReader::new(child.stdout.take().unwrap());
-    for _ in 0..5 {
-        lines.read_line(&mut String::new()).unwrap();
-    }
-    send_signal(broker.pid(), Signal::SIGSTOP);
+    let mut reader = Process::start(&mut member(&broker, &["-X", "auto.commit.interval.ms=600000"]));
+    reader.lines(5);
+    broker.signal(Signal::SIGSTOP);
     // Of two that are the same, one may be all that comes.
     for signal in [Signal::SIGTERM, Signal::SIGINT] {
-        send_signal(child.id(), signal);
+        reader.signal(signal);
     }
-    let ended = child.wait_with_output().unwrap();
-    assert_eq!(ended.status.code(), Some(130));
-    let said = String::from_utf8_lossy(&ended.stderr);
+    let said = reader.wait().failed(130);
     assert!(!said.contains("failed to commit"), "it waited: {said}");
 }
 
@@ -177,15 +173,9 @@ fn two_members_share_and_the_second_takes_over_what_the_first_left() {
     for protocol in PROTOCOLS {
         let broker = serving();
         produce(&broker, 1..=50);
-        let mut first = spawn(&broker, &["-X", protocol]);
-        let mut lines = BufReader::new(first.stdout.take().unwrap());
-        for _ in 0..50 {
-            lines.read_line(&mut String::new()).unwrap();
-        }
-        send_signal(first.id(), Signal::SIGTERM);
-        let mut rest = String::new();
-        lines.read_to_string(&mut rest).unwrap();
-        assert_eq!((rest.as_str(), first.wait().unwrap().code()), ("", Some(0)));
+        let mut reader = Process::start(&mut member(&broker, &["-X", protocol]));
+        reader.lines(50);
+        assert_eq!(reader.stop_with(Signal::SIGTERM).well(), "");
         produce(&broker, 51..=60);
         assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 10, "{protocol}: no more and no less");
     }
@@ -215,18 +205,13 @@ fn a_topic_that_is_deleted_under_a_pattern_is_no_failure() {
         command.args(["consume", "^t.*", "-g", "g", "-b", broker.address(), "-X", protocol]);
         // Nothing is committed before the topic is gone.
         command.args(["-X", "auto.commit.interval.ms=600000"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        assert_eq!(lines.by_ref().take(6).map(Result::unwrap).count(), 6, "{protocol}");
+        let mut reader = Process::start(&mut command);
+        reader.lines(6);
         broker.ask(&["topics", "delete", "t2", "--execute"]).well();
-        let mut said = BufReader::new(child.stderr.take().unwrap());
-        let mut words = String::new();
-        said.read_line(&mut words).unwrap();
+        let words = reader.log_line();
         assert!(words.starts_with("warning: topic t2 was deleted"), "{protocol}: {words}");
-        send_signal(child.id(), Signal::SIGTERM);
-        let mut rest = String::new();
-        said.read_to_string(&mut rest).unwrap();
-        assert_eq!((rest.as_str(), child.wait().unwrap().code()), ("", Some(0)), "{protocol}");
+        let ended = reader.stop_with(Signal::SIGTERM);
+        assert_eq!((ended.err, ended.code), (words + "\n", Some(0)), "{protocol}");
         assert_eq!(total_lag(&broker), 0, "{protocol}");
     }
 }

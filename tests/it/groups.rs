@@ -2,7 +2,6 @@
 //! administrators ask, and what bad input is told.
 
 use std::path::Path;
-use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_coordinator::{ClassicState, Group, Shard, replay};
@@ -31,6 +30,7 @@ use klamm_protocol::{Request, Str};
 use klamm_types::{Offset, Uuid};
 
 use crate::harness::{Client, TestBroker, name_of};
+use crate::support::eventually;
 
 /// A broker whose first rebalances wait for nobody.
 async fn broker() -> TestBroker {
@@ -224,12 +224,10 @@ async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
         member_id: first.member_id.clone(),
         ..HeartbeatRequest::default()
     };
-    loop {
-        // The second member's JoinGroup comes in whenever it does.
-        if name_of(one.ask_latest(&beat).await.error_code) == "REBALANCE_IN_PROGRESS" {
-            break;
-        }
-    }
+    eventually("the second member has joined", async || {
+        name_of(one.ask_latest(&beat).await.error_code) == "REBALANCE_IN_PROGRESS"
+    })
+    .await;
     one.send(9, &join("g", &first.member_id)).await;
     let second = two.receive::<JoinGroupRequest>().await;
     let first = one.receive::<JoinGroupRequest>().await;
@@ -252,7 +250,8 @@ async fn a_parked_join_delays_nobody_else_and_goes_with_its_connection() {
     let (mut parked, mut other) = (ready(&broker).await, broker.connect());
     // The first rebalance waits three seconds for company.
     parked.send(0, &join("g", "")).await;
-    while state_of(&mut other, "g").await != "PreparingRebalance" {}
+    eventually("the rebalance has begun", async || state_of(&mut other, "g").await == "PreparingRebalance")
+        .await;
     other.create_topic("t", 1, &[]).await;
     assert_eq!(try_commit(&mut other, &commit("another", 0, 1)).await, "NONE");
     drop(parked);
@@ -376,7 +375,10 @@ async fn limits_a_subscription_too_large_for_a_record_is_refused_and_costs_nobod
     let mut waiting = broker.connect();
     let joined = member(&mut client, "busy").await;
     waiting.send(0, &join("busy", "")).await;
-    while state_of(&mut client, "busy").await != "PreparingRebalance" {}
+    eventually("the rebalance has begun", async || {
+        state_of(&mut client, "busy").await == "PreparingRebalance"
+    })
+    .await;
     let names = (0..20_000).map(|number| Str::from(format!("{number:0100}")));
     let large = ConsumerGroupHeartbeatRequest {
         group_id: Str::from("large"),
@@ -439,7 +441,8 @@ async fn what_members_had_last_is_described_while_their_group_rebalances() {
     let (mut client, mut second) = (ready(&broker).await, broker.connect());
     member(&mut client, "g").await;
     second.send(3, &join("g", "")).await;
-    while state_of(&mut client, "g").await != "PreparingRebalance" {}
+    eventually("the rebalance has begun", async || state_of(&mut client, "g").await == "PreparingRebalance")
+        .await;
     let request = DescribeGroupsRequest { groups: vec![Str::from("g")], ..DescribeGroupsRequest::default() };
     let described = client.ask_latest(&request).await.groups.remove(0);
     let given: Vec<&[u8]> = described.members.iter().map(|member| &member.member_assignment[..]).collect();
@@ -465,13 +468,11 @@ async fn ten_thousand_groups_are_kept_and_one_more_is_as_well_served() {
     assert_eq!(try_commit(&mut client, &commit_as("one more", &joined, 0, 3, "")).await, "NONE");
     broker.restart().await;
     let mut client = broker.connect();
-    loop {
-        let listed = client.ask_latest(&ListGroupsRequest::default()).await;
-        if listed.error_code == 0 {
-            assert_eq!(listed.groups.len(), 10_001);
-            break;
-        }
-    }
+    let listed = eventually("the groups are loaded", async || {
+        Some(client.ask_latest(&ListGroupsRequest::default()).await).filter(|listed| listed.error_code == 0)
+    })
+    .await;
+    assert_eq!(listed.groups.len(), 10_001);
     for number in [0, 17, GROUPS - 1] {
         assert_eq!(fetch(&mut client, &format!("g-{number}")).await, [(0, number)]);
     }
@@ -615,7 +616,7 @@ async fn a_deleted_topic_takes_its_offsets_along() {
     client.ask_latest(&DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }).await;
     client.create_topic("t", 1, &[]).await;
     // Coordinators hear of it a little later than the answer.
-    while !fetch(&mut client, "g").await.is_empty() {}
+    eventually("the offsets are gone", async || fetch(&mut client, "g").await.is_empty()).await;
 }
 
 #[tokio::test]
@@ -629,19 +630,18 @@ async fn redpanda_9571_a_commit_is_there_after_its_answer_was_lost_and_after_res
     drop(client);
     let mut client = broker.connect();
     // Once the new offset was seen, the old one never is again.
-    while fetch(&mut client, "g").await != [(0, 6)] {}
+    eventually("the offsets are loaded", async || fetch(&mut client, "g").await == [(0, 6)]).await;
     for _ in 0..2 {
         broker.restart().await;
         client = broker.connect();
-        loop {
-            let request = DescribeGroupsRequest { groups: vec![Str::from("g")], ..Default::default() };
-            let described = client.ask_latest(&request).await.groups[0].clone();
-            if name_of(described.error_code) != "COORDINATOR_LOAD_IN_PROGRESS" {
-                assert_eq!(&*described.group_state, "Stable", "its member is given time to come back");
-                assert_eq!(&described.members[0].member_assignment[..], b"mine");
-                break;
-            }
-        }
+        let request = DescribeGroupsRequest { groups: vec![Str::from("g")], ..Default::default() };
+        let is_loaded = |code| name_of(code) != "COORDINATOR_LOAD_IN_PROGRESS";
+        let described = eventually("the group is loaded", async || {
+            client.ask_latest(&request).await.groups.pop().filter(|group| is_loaded(group.error_code))
+        })
+        .await;
+        assert_eq!(&*described.group_state, "Stable", "its member is given time to come back");
+        assert_eq!(&described.members[0].member_assignment[..], b"mine");
         assert_eq!(fetch(&mut client, "g").await, [(0, 6)]);
         assert_eq!(try_commit(&mut client, &commit_as("g", &joined, 0, 6, "")).await, "NONE");
     }
@@ -665,14 +665,14 @@ async fn with_flushed_acknowledgements_a_commit_is_answered_when_it_is_synced() 
 
 #[tokio::test]
 async fn a_stop_does_not_wait_for_members_that_wait_for_others() {
-    let mut broker = TestBroker::start().await;
+    let mut broker = TestBroker::with(1, &[("group.initial.rebalance.delay.ms", "600000")]).await;
     let mut client = ready(&broker).await;
-    client.send(0, &join("g", "")).await;
+    client.send(0, &JoinGroupRequest { session_timeout_ms: 600_000, ..join("g", "") }).await;
     let mut other = broker.connect();
-    while state_of(&mut other, "g").await != "PreparingRebalance" {}
-    let begun = std::time::Instant::now();
+    eventually("the rebalance has begun", async || state_of(&mut other, "g").await == "PreparingRebalance")
+        .await;
     broker.stop().await;
-    assert!(begun.elapsed() < Duration::from_secs(3), "the first rebalance alone would take so long");
+    // After a wait for the rebalance, the join would have succeeded.
     let answer = client.try_receive::<JoinGroupRequest>().await;
     assert_eq!(answer.map(|answer| name_of(answer.error_code)), Some("NOT_COORDINATOR"));
 }

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use crate::adoption::{LOG, copy_of, records, refused, start, state_of};
 use crate::kafka_metadata::{append_batch, image_of, values};
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 const FORMATTED_WITH: &str = "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint";
 

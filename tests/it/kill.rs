@@ -1,9 +1,7 @@
 //! `kill -9` of the real program at random moments, while an idempotent producer sends: what was acknowledged is
 //! there after the restart, in order, once. What went in and came out is judged by `history`.
 
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use klamm_client::{
@@ -20,43 +18,14 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use crate::history::{Op, Outcome, anomalies};
 use crate::ports::free_port;
 use crate::random::Random;
+use crate::support::Serving;
 
 const TOPIC: &str = "steady";
 const PARTITIONS: i32 = 3;
 const KILLS: usize = 8;
 
-/// `klamm serve`, which is killed with its owner.
-struct Server {
-    process: Child,
-}
-
-impl Server {
-    /// Starts on `dir` and waits for the ready line.
-    fn start(dir: &Path, port: u16) -> Self {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_klamm"))
-            .args(["serve", "--listen", &format!("127.0.0.1:{port}"), "-d"])
-            .arg(dir)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.starts_with("ready "), "{line:?}");
-        Self { process }
-    }
-
-    fn kill(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+fn serve(dir: &Path, port: u16) -> Serving {
+    Serving::at(dir, &["--listen", &format!("127.0.0.1:{port}")])
 }
 
 /// Sends numbered records to each partition in turn and keeps the book on them.
@@ -190,7 +159,7 @@ async fn jepsen_kills_under_load_lose_double_and_reorder_nothing() {
     let mut random = Random::new();
     let dir = tempfile::tempdir().unwrap();
     let port = free_port();
-    let mut server = Server::start(dir.path(), port);
+    let mut server = serve(dir.path(), port);
     let cluster = connect(port).await;
     let topic = CreatableTopic {
         name: Str::from(TOPIC),
@@ -205,8 +174,8 @@ async fn jepsen_kills_under_load_lose_double_and_reorder_nothing() {
     let mut sending = Sending::start(&cluster).await;
     for _ in 0..KILLS {
         sending.until_delivered(100 + random.below(3_000) as u64).await;
-        server.kill();
-        server = Server::start(dir.path(), port);
+        drop(server);
+        server = serve(dir.path(), port);
     }
     sending.until_delivered(100).await;
     let mut history = sending.end().await;

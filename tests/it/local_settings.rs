@@ -1,20 +1,18 @@
 //! Settings from variables, JAAS files and providers, for a broker and for commands.
 
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const PROVIDERS: &str = "org.apache.kafka.common.config.provider";
 
 /// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its folder.
 struct Container {
+    server: Serving,
     folder: TempDir,
-    child: Child,
-    address: String,
 }
 
 impl Container {
@@ -30,27 +28,19 @@ impl Container {
             ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "OUT_SIDE:SASL_PLAINTEXT"),
             ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
         ];
-        let mut child = klamm()
-            .args(["serve", "--environment"])
-            .envs(usual.iter().chain(variables).map(|(name, value)| (name, placed(value))))
-            .stdout(Stdio::piped())
-            .stderr(std::fs::File::create(folder.path().join("log")).unwrap())
-            .spawn()
-            .unwrap();
-        let mut ready = String::new();
-        BufReader::new(child.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
-        let address = ready.split_whitespace().find_map(|word| word.strip_prefix("listener="));
-        Self { address: address.unwrap_or_default().to_owned(), folder, child }
+        let variables = usual.iter().chain(variables).map(|(name, value)| (name, placed(value)));
+        let server = Serving::launch(klamm().args(["serve", "--environment"]).envs(variables));
+        server.becomes_ready();
+        Self { server, folder }
     }
 
     fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("log")).unwrap()
+        self.server.log()
     }
 
     fn command(&self, arguments: &[&str]) -> Command {
-        assert!(!self.address.is_empty(), "{}", self.log());
         let mut command = klamm();
-        command.current_dir(self.folder.path()).args(arguments).args(["-b", &self.address]);
+        command.current_dir(self.folder.path()).args(arguments).args(["-b", self.server.address()]);
         command.args(["-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=PLAIN"]);
         command
     }
@@ -61,13 +51,6 @@ impl Container {
 
     fn admits(&self, password: &str) -> bool {
         self.as_ida(password, &["topics", "list"]).code == Some(0)
-    }
-}
-
-impl Drop for Container {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 
@@ -100,7 +83,10 @@ fn a_jaas_file_serves_brokers_and_commands_unless_a_setting_overrides_it() {
     let broken =
         Container::start(&[("jaas.conf", "KafkaServer { x required user_ida=hunter2 };")], &[JAAS_FILE]);
     let said = broken.log();
-    assert!(broken.address.is_empty() && said.contains("semicolon") && !said.contains("hunter2"), "{said}");
+    assert!(
+        !broken.server.becomes_ready() && said.contains("semicolon") && !said.contains("hunter2"),
+        "{said}"
+    );
 }
 
 #[test]
@@ -127,7 +113,7 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
 
     let unresolved = Container::start(&[], &variables);
     assert!(
-        unresolved.address.is_empty() && unresolved.log().contains("cannot resolve"),
+        !unresolved.server.becomes_ready() && unresolved.log().contains("cannot resolve"),
         "{}",
         unresolved.log()
     );
@@ -144,7 +130,7 @@ fn a_reference_without_its_provider_does_not_become_a_password() {
     ] {
         let broker = Container::start(&[], &[providers, &[(LOGIN, &login)]].concat());
         assert!(
-            broker.address.is_empty() && broker.log().contains("config.providers.env.class"),
+            !broker.server.becomes_ready() && broker.log().contains("config.providers.env.class"),
             "{}",
             broker.log()
         );

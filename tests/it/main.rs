@@ -80,7 +80,7 @@ mod retention;
 mod rights;
 mod saved_files;
 mod schema_values;
-mod serving;
+
 mod settings_in_force;
 mod share_groups;
 mod share_records;
@@ -92,6 +92,7 @@ mod snapshots;
 mod storage;
 mod streams_groups;
 mod supervised_registry;
+mod support;
 mod tidy;
 mod tls;
 mod top_command;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 /// What the scrape configuration adds to each series.
 const OF_SCRAPES: &[&str] =

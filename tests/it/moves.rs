@@ -18,6 +18,7 @@ use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPa
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
 use crate::harness::{Client, TestBroker, batch, idempotent, name_of};
+use crate::support::{Deadline, Serving, eventually};
 
 const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -60,12 +61,11 @@ async fn replicas(client: &mut Client) -> Vec<(PathBuf, i64, bool)> {
 
 /// Waits until the move has ended, by asking again and again.
 pub async fn arrived(client: &mut Client, there: &Path) {
-    loop {
-        match &replicas(client).await[..] {
-            [(path, 0, false)] if path == there => return,
-            _ => tokio::task::yield_now().await,
-        }
-    }
+    eventually(
+        "the move is complete",
+        async || matches!(&replicas(client).await[..], [(path, 0, false)] if path == there),
+    )
+    .await;
 }
 
 fn folders(dir: &Path, ending: &str) -> Vec<String> {
@@ -134,7 +134,10 @@ async fn a_partition_that_moves_is_in_one_directory_at_every_moment() {
     let (mut here, mut there) = here_and_there(&broker);
     for _ in 0..60 {
         assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
+        // Without pauses, to see every state of the move.
+        let deadline = Deadline::new("the move is complete");
         loop {
+            deadline.check();
             let found = replicas(&mut client).await;
             let current: Vec<&PathBuf> =
                 found.iter().filter(|(_, _, is_future)| !is_future).map(|(path, ..)| path).collect();
@@ -160,15 +163,14 @@ async fn a_move_that_a_stop_interrupts_goes_on_at_the_next_start() {
     produce_small(&mut client, 1_100).await;
     let before = client.read_all("t", 0).await;
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
-    loop {
+    eventually("the move has begun", async || {
         let found = replicas(&mut client).await;
         let future =
             found.iter().find(|(_, _, is_future)| *is_future).expect("it takes minutes at that rate");
         assert_eq!(future.0, there);
-        if future.1 < 1_104 {
-            break;
-        }
-    }
+        future.1 < 1_104
+    })
+    .await;
     assert_eq!(folders(&there, "-future").len(), 1);
     broker.stop().await;
     assert!(here.join(".kafka_cleanshutdown").exists() && there.join(".kafka_cleanshutdown").exists());
@@ -288,29 +290,9 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     assert_eq!(client.read_all("t", 0).await, numbered(0..20));
 }
 
-/// `klamm serve` on two directories, which is killed with its owner.
-struct Server(std::process::Child);
-
-impl Server {
-    fn start(dirs: &[PathBuf; 2], socket: &Path) -> Self {
-        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
-        command.arg("serve").arg("--listen").arg(format!("unix:{}", socket.display()));
-        command.args(dirs.iter().flat_map(|dir| [std::ffi::OsStr::new("-d"), dir.as_os_str()]));
-        command.env_remove("KLAMM_DIR").env_remove("KLAMM_BOOTSTRAP").env("KLAMM_LOG", "warn");
-        let mut child = command.stdout(std::process::Stdio::piped()).spawn().unwrap();
-        let mut ready = String::new();
-        std::io::BufRead::read_line(&mut std::io::BufReader::new(child.stdout.take().unwrap()), &mut ready)
-            .unwrap();
-        assert!(ready.starts_with("ready "), "{ready:?}");
-        Self(child)
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+fn serve(dirs: &[PathBuf; 2], socket: &Path) -> Serving {
+    let listen = format!("unix:{}", socket.display());
+    Serving::at(&dirs[0], &["-d", dirs[1].to_str().unwrap(), "--listen", &listen])
 }
 
 /// KLAMM_MOVE_KILLS makes it longer.
@@ -323,7 +305,7 @@ async fn what_was_acknowledged_outlives_kills_at_any_point_of_a_move() {
     let mut next = 0_u32;
     let mut moved = 0;
     for round in 0..kills {
-        let server = Server::start(&dirs, &socket);
+        let server = serve(&dirs, &socket);
         let mut client = Client::over(tokio::net::UnixStream::connect(&socket).await.unwrap());
         if round == 0 {
             client.create_topic("t", 1, &[]).await;
@@ -339,7 +321,7 @@ async fn what_was_acknowledged_outlives_kills_at_any_point_of_a_move() {
         drop(server);
         moved += usize::from(there.join("t-0").exists());
     }
-    let _server = Server::start(&dirs, &socket);
+    let _server = serve(&dirs, &socket);
     let mut client = Client::over(tokio::net::UnixStream::connect(&socket).await.unwrap());
     assert_eq!(client.read_all("t", 0).await, numbered(0..next));
     assert!(next > 100, "there was load");

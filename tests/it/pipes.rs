@@ -2,39 +2,22 @@
 //! decides the exit code.
 
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Output, Stdio};
 
 use nix::sys::signal::Signal;
 
+use crate::ports::closed_port;
 use crate::random::Random;
-use crate::serving::{Serving, klamm, send_signal};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Serving, klamm, raw_output};
 
 /// Records with all that a record can have, lengths first: what it prints it reads.
 const EVERYTHING: &str = "%T{big64}%K{big32}%k%V{big32}%v%H{big16}%h{%K{big32}%k%V{big32}%v}";
 
 /// Runs `klamm` on a directory with `input` on its stdin.
 fn pipe(dir: &Path, arguments: &[&str], input: &[u8]) -> Output {
-    let mut child = klamm()
-        .args(arguments)
-        .arg("-d")
-        .arg(dir)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut stdin = child.stdin.take().unwrap();
-    let input = input.to_vec();
-    let writer = std::thread::spawn(move || {
-        // A command that ends early closes its end.
-        let _ = stdin.write_all(&input);
-    });
-    let ended = child.wait_with_output().unwrap();
-    writer.join().unwrap();
-    ended
+    raw_output(klamm().args(arguments).arg("-d").arg(dir), input)
 }
 
 #[track_caller]
@@ -258,28 +241,17 @@ fn a_missing_topic_is_not_made_by_reading_it() {
 
 #[test]
 fn an_unreachable_broker_is_said_within_the_timeout() {
-    let begin = Instant::now();
+    let gone = closed_port();
     for command in ["consume", "produce"] {
-        let ended = klamm()
-            .args([command, "t", "-b", "127.0.0.1:1", "--timeout", "300ms"])
-            .stdin(Stdio::null())
-            .output()
-            .unwrap();
-        assert_eq!(ended.status.code(), Some(1));
-        assert!(String::from_utf8_lossy(&ended.stderr).contains("127.0.0.1:1"));
+        let mut waiting = klamm();
+        waiting.args([command, "t", "-b", &gone, "--timeout", "300ms"]).args(NO_CLIENT_TIMEOUTS);
+        let said = Process::start(&mut waiting).wait().failed(1);
+        assert!(said.contains(&gone) && said.contains("timed out"), "{said}");
     }
-    assert!(begin.elapsed() < Duration::from_secs(30));
 }
 
-fn spawn(serving: &Serving, arguments: &[&str]) -> Child {
-    klamm()
-        .args(arguments)
-        .args(["-b", serving.address()])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap()
+fn spawn(serving: &Serving, arguments: &[&str]) -> Process {
+    Process::with_input(klamm().args(arguments).args(["-b", serving.address()]), "")
 }
 
 #[test]
@@ -288,36 +260,24 @@ fn a_pause_of_the_input_sends_what_came_and_a_follower_prints_it() {
     serving.ask(&["topics", "create", "t"]).well();
     let mut follower = spawn(&serving, &["consume", "t"]);
     let mut producer = spawn(&serving, &["produce", "t", "--report"]);
-    let mut input = producer.stdin.take().unwrap();
-    let mut reported = BufReader::new(producer.stdout.take().unwrap());
-    let mut followed = BufReader::new(follower.stdout.take().unwrap());
     for number in 0..3 {
-        writeln!(input, "line {number}").unwrap();
-        let (mut report, mut line) = (String::new(), String::new());
-        reported.read_line(&mut report).unwrap();
-        assert_eq!(report, format!("t\t0\t{number}\n"));
-        followed.read_line(&mut line).unwrap();
-        assert_eq!(line, format!("line {number}\n"));
+        assert!(producer.write(&format!("line {number}\n")));
+        assert_eq!(producer.line(), format!("t\t0\t{number}"));
+        assert_eq!(follower.line(), format!("line {number}"));
     }
-    drop(input);
-    assert_eq!(producer.wait().unwrap().code(), Some(0));
-    send_signal(follower.id(), Signal::SIGINT);
-    assert_eq!(follower.wait().unwrap().code(), Some(130));
+    producer.finish().well();
+    follower.stop_with(Signal::SIGINT).failed(130);
 }
 
 #[test]
 fn an_interrupted_producer_flushes_what_it_read() {
     let serving = Serving::start(&[]);
     let mut producer = spawn(&serving, &["produce", "t", "-T", "-X", "linger.ms=600000"]);
-    let mut input = producer.stdin.take().unwrap();
-    input.write_all(b"one\ntwo\n").unwrap();
+    assert!(producer.write("one\ntwo\n"));
     // Its echo shows that it has read them; they are not sent yet.
-    let mut echoed = BufReader::new(producer.stdout.take().unwrap());
-    let mut line = String::new();
-    echoed.read_line(&mut line).unwrap();
-    let pid = producer.id();
-    send_signal(pid, Signal::SIGINT);
-    assert_eq!(producer.wait().unwrap().code(), Some(130));
+    producer.line();
+    producer.signal(Signal::SIGINT);
+    producer.wait().failed(130);
     assert_eq!(serving.ask(&["consume", "t", "-e"]).well(), "one\ntwo\n");
 }
 

@@ -1,14 +1,12 @@
 //! What readers see when topics, leaders and groups change under them.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Stdio};
 
 use klamm_client::{Bootstrap, ClientOptions, Cluster, Committed, ConsumerGroupMetadata, Group};
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Process, Serving, eventually_blocking, klamm, run};
 
 fn serving() -> Serving {
     let broker = Serving::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
@@ -22,31 +20,8 @@ fn produce(broker: &Serving, values: &[&str], more: &[&str]) {
     broker.ask(&[&["produce", "t", file.to_str().unwrap()], more].concat()).well();
 }
 
-/// A reader that follows; killed when it is dropped.
-struct Follower {
-    child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
-}
-
-impl Follower {
-    fn start(broker: &Serving, more: &[&str]) -> Self {
-        let mut command = klamm();
-        command.args(["consume", "t", "-u", "-b", broker.address()]).args(more);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, lines }
-    }
-
-    fn next(&mut self, count: usize) -> Vec<String> {
-        self.lines.by_ref().take(count).map(Result::unwrap).collect()
-    }
-}
-
-impl Drop for Follower {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn follow(broker: &Serving, more: &[&str]) -> Process {
+    Process::start(klamm().args(["consume", "t", "-u", "-b", broker.address()]).args(more))
 }
 
 const GROUPS: [&[&str]; 2] =
@@ -58,12 +33,12 @@ fn a_topic_that_is_made_again_under_its_reader_is_read_from_its_beginning() {
     for reader in [GROUPS[0], GROUPS[1], &[]] {
         let broker = serving();
         produce(&broker, &["1", "2", "3", "4", "5"], &[]);
-        let mut follower = Follower::start(&broker, reader);
-        assert_eq!(follower.next(5), ["1", "2", "3", "4", "5"]);
+        let follower = follow(&broker, reader);
+        assert_eq!(follower.lines(5), ["1", "2", "3", "4", "5"]);
         broker.ask(&["topics", "delete", "t", "--execute"]).well();
         broker.ask(&["topics", "create", "t"]).well();
         produce(&broker, &["a", "b", "c"], &[]);
-        assert_eq!(follower.next(3), ["a", "b", "c"], "{reader:?}");
+        assert_eq!(follower.lines(3), ["a", "b", "c"], "{reader:?}");
     }
 }
 
@@ -72,41 +47,23 @@ fn a_groups_member_reads_a_topic_that_comes_back_after_it_was_seen_missing() {
     for reader in GROUPS {
         let broker = serving();
         produce(&broker, &["1", "2"], &[]);
-        let mut follower = Follower::start(&broker, reader);
-        assert_eq!(follower.next(2), ["1", "2"]);
+        let follower = follow(&broker, reader);
+        assert_eq!(follower.lines(2), ["1", "2"]);
         broker.ask(&["topics", "delete", "t", "--execute"]).well();
         let has_partitions = || {
             let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
             !described[0]["members"][0]["assignment"].as_object().unwrap().is_empty()
         };
-        while has_partitions() {}
+        eventually_blocking("the member has lost its partitions", || !has_partitions());
         broker.ask(&["topics", "create", "t"]).well();
         produce(&broker, &["a"], &[]);
-        assert_eq!(follower.next(1), ["a"], "{reader:?}");
+        assert_eq!(follower.lines(1), ["a"], "{reader:?}");
     }
 }
 
-/// A broker that always listens at the same place; killed when it is dropped.
-struct Node(Child);
-
-impl Node {
-    fn start(dir: &Path) -> Self {
-        let mut command = klamm();
-        command.args(["serve", "--set", "group.initial.rebalance.delay.ms=0", "--listen"]).arg(at(dir));
-        command.arg("-d").arg(dir.join("node")).stdout(Stdio::piped()).stderr(Stdio::null());
-        let mut child = command.spawn().unwrap();
-        let mut ready = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-        assert!(ready.contains("listener="), "{ready}");
-        Self(child)
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// A broker that always listens at the same address.
+fn serve_at(dir: &Path) -> Serving {
+    Serving::at(&dir.join("node"), &["--set", "group.initial.rebalance.delay.ms=0", "--listen", &at(dir)])
 }
 
 fn at(dir: &Path) -> String {
@@ -119,21 +76,18 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     let lines = dir.path().join("lines");
     std::fs::write(&lines, "1\n2\n").unwrap();
     let ask = |arguments: &[&str]| run(klamm().args(arguments).args(["-b", &at(dir.path())])).well();
-    let broker = Node::start(dir.path());
+    let broker = serve_at(dir.path());
     ask(&["topics", "create", "t"]);
     ask(&["produce", "t", lines.to_str().unwrap()]);
     let mut command = klamm();
     command.args(["consume", "t", "-g", "g", "-u", "-b", &at(dir.path())]);
-    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    let mut complaints = BufReader::new(child.stderr.take().unwrap()).lines();
-    let lines_of = BufReader::new(child.stdout.take().unwrap()).lines();
-    let mut follower = Follower { child, lines: lines_of };
-    assert_eq!(follower.next(2), ["1", "2"]);
+    let follower = Process::start(&mut command);
+    assert_eq!(follower.lines(2), ["1", "2"]);
     drop(broker);
-    assert!(complaints.any(|line| line.unwrap().contains("t-0: no broker is available")));
-    let _broker = Node::start(dir.path());
+    follower.wait_for_log("t-0: no broker is available");
+    let _broker = serve_at(dir.path());
     ask(&["produce", "t", lines.to_str().unwrap()]);
-    assert_eq!(follower.next(2), ["1", "2"]);
+    assert_eq!(follower.lines(2), ["1", "2"]);
 }
 
 fn commit(broker: &Serving, offset: i64) {

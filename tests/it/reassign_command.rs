@@ -1,6 +1,7 @@
 //! `klamm reassign run` on a cluster.
 
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::{eventually, eventually_blocking};
 
 #[tokio::test]
 async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
@@ -21,13 +22,15 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
     let said = std::thread::scope(|scope| {
         let run = scope
             .spawn(|| nodes.klamm(&["reassign", "run", &format!("t:0={target}"), "--throttle", "1KiB"], ""));
-        while !run.is_finished() && nodes.done(&["reassign", "status", "--json"], "").is_empty() {}
+        eventually_blocking("the reassignment has begun", || {
+            run.is_finished() || !nodes.done(&["reassign", "status", "--json"], "").is_empty()
+        });
         assert!(is_throttled());
         nodes.done(&["topics", "delete", "t", "--execute"], "");
         run.join().unwrap()
     });
-    let errors = String::from_utf8(said.stderr).unwrap();
-    assert_eq!(said.status.code(), Some(1), "{errors}");
+    let errors = said.err;
+    assert_eq!(said.code, Some(1), "{errors}");
     assert!(
         errors.contains("its topic was deleted") && errors.contains("the throttle is removed"),
         "{errors}"

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::kafka_directories::{has_the_records, is_whole, serves_as_a_cluster, unpack};
 use crate::ports::closed_port;
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 /// The directories in an archive; `None` where it is not there.
 fn released(archive: &str, names: &[&str]) -> Option<TempDir> {

@@ -2,14 +2,13 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Stdio};
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::harness::now_ms;
-use crate::serving::{Said, Serving, klamm, run, send_signal};
+use crate::support::{Process, Said, Serving, eventually_blocking, klamm, run};
 
 const BOTH_WAYS: [&[&str]; 2] = [&[], &["--produce"]];
 const DAY_MS: i64 = 86_400_000;
@@ -174,21 +173,20 @@ fn a_run_or_a_time_selects_the_old_line_of_a_recreated_topic() {
     assert_eq!(committed(&target, "g"), [1, 1, 1]);
 }
 
-fn start_slowly(dir: &Path, target: &Serving, way: &[&str]) -> Child {
+fn start_slowly(dir: &Path, target: &Serving, way: &[&str]) -> Process {
     let mut command = klamm();
     command.arg("restore").arg(dir).args(["-b", target.address(), "--execute", "--throttle", "200KiB"]);
-    command.args(way).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
+    Process::start(command.args(way))
 }
 
-fn await_records_beyond(target: &Serving, end: i64, restoring: &mut Child) -> i64 {
-    loop {
+fn await_records_beyond(target: &Serving, end: i64, restoring: &mut Process) -> i64 {
+    eventually_blocking("more records are restored", || {
         let said = target.ask(&["topics", "describe", "t", "--json"]);
         let topic: Value = serde_json::from_str(&said.out).unwrap_or_default();
-        match topic["partitions"][0]["end_offset"].as_i64() {
-            Some(now) if now > end => return now,
-            _ => assert_eq!(restoring.try_wait().unwrap(), None),
-        }
-    }
+        let grown = topic["partitions"][0]["end_offset"].as_i64().filter(|now| *now > end);
+        assert!(grown.is_some() || restoring.is_running());
+        grown
+    })
 }
 
 /// A process that is stopped and continued later stands for a request that arrives long after its sender was killed.
@@ -207,8 +205,7 @@ fn a_killed_restore_resumes_and_late_requests_add_no_duplicates() {
         let target = Serving::start(&[]);
         let mut killed = start_slowly(copy.path(), &target, way);
         let end = await_records_beyond(&target, 0, &mut killed);
-        killed.kill().unwrap();
-        killed.wait().unwrap();
+        drop(killed);
         let shown = plan(copy.path(), &target, &[way, &["--json"]].concat()).json().remove(0);
         assert_eq!(shown["topics"][0]["action"], "resume");
         if way.is_empty() {
@@ -219,10 +216,10 @@ fn a_killed_restore_resumes_and_late_requests_add_no_duplicates() {
 
         let mut late = start_slowly(copy.path(), &target, way);
         await_records_beyond(&target, end + 2_000, &mut late);
-        send_signal(late.id(), Signal::SIGSTOP);
+        late.signal(Signal::SIGSTOP);
         restore(copy.path(), &target, way, &[]).well();
-        send_signal(late.id(), Signal::SIGCONT);
-        late.wait().unwrap();
+        late.signal(Signal::SIGCONT);
+        late.wait();
         assert!(consume(&target, "t", "%s") == lines, "{way:?}");
         assert_eq!(
             (committed(&target, "g"), &described(&target, "t")["configs"]),
@@ -343,16 +340,15 @@ fn lenient_target() -> Serving {
 fn a_group_with_members_refuses_the_restore() {
     let copy = backup(&trimmed_source());
     let target = Serving::start(&["--topic", "other:1", "--set", "group.initial.rebalance.delay.ms=0"]);
-    let mut member = klamm();
-    member.args(["consume", "other", "-g", "g", "-c", "1", "-b", target.address()]).stdout(Stdio::null());
-    let mut member = member.spawn().unwrap();
-    while !target.ask(&["groups", "list"]).well().contains("Stable") {
-        assert_eq!(member.try_wait().unwrap(), None);
-    }
+    let mut member =
+        Process::start(klamm().args(["consume", "other", "-g", "g", "-c", "1", "-b", target.address()]));
+    eventually_blocking("the member has joined", || {
+        assert!(member.is_running());
+        target.ask(&["groups", "list"]).well().contains("Stable")
+    });
     let refusals = BOTH_WAYS.map(|way| restore(copy.path(), &target, way, &[]));
     let without_groups = plan(copy.path(), &target, &["--no-groups"]);
-    member.kill().unwrap();
-    member.wait().unwrap();
+    drop(member);
     for said in refusals {
         assert!(said.failed(1).contains("group g has members"));
     }

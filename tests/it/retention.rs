@@ -12,6 +12,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 
 use crate::harness::{Client, TestBroker, batch_at, name_of, now_ms};
+use crate::support::eventually;
 
 /// Looks at once and often; what it deletes stays under its new name for an hour.
 const SETTINGS: [(&str, &str); 3] = [
@@ -38,9 +39,7 @@ fn files(broker: &TestBroker, ending: &str) -> BTreeSet<i64> {
 }
 
 async fn until(broker: &TestBroker, is_so: impl Fn(&TestBroker) -> bool) {
-    while !is_so(broker) {
-        tokio::task::yield_now().await;
-    }
+    eventually("retention has run", async || is_so(broker)).await;
 }
 
 async fn delete_before(client: &mut Client, topic: &str, offset: i64) -> (&'static str, i64) {

@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::Stdio;
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 /// UTF-16 as Windows saves it, with its mark.
 fn utf16(text: &str) -> Vec<u8> {

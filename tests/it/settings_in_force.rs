@@ -1,9 +1,8 @@
 //! Settings as they come, from files, from the wire and from directories of Apache Kafka: what holds then, and what
 //! one that cannot be read costs.
 
+use nix::sys::signal::Signal;
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::process::Stdio;
 
 use klamm_config::Layers;
 use klamm_metadata::MetadataRecord;
@@ -16,7 +15,7 @@ use crate::adoption::{LOG, copy_of, deleted_besides, hasty, records};
 use crate::harness::{TestBroker, name_of};
 use crate::kafka_metadata::{append_batch, remove_guards};
 use crate::ports::free_port;
-use crate::serving::{klamm, run};
+use crate::support::{Serving, klamm, run};
 
 const TOPIC: i8 = 2;
 const BROKERS: i8 = 4;
@@ -87,25 +86,9 @@ async fn what_kafka_kept_by_the_settings_of_all_brokers_is_kept() {
 
 /// Serves with these arguments while `act` runs with the broker's address; returns the log lines.
 fn said_while(arguments: &[&str], act: impl FnOnce(&str)) -> String {
-    let log = tempfile::NamedTempFile::new().unwrap();
-    let mut child = klamm()
-        .args(["serve", "--listen", "127.0.0.1:0"])
-        .args(arguments)
-        .stdout(Stdio::piped())
-        .stderr(log.reopen().unwrap())
-        .spawn()
-        .unwrap();
-    let mut ready = String::new();
-    BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-    let address = ready.split_whitespace().find_map(|word| word.strip_prefix("listener="));
-    if let Some(address) = address {
-        act(address);
-    }
-    child.kill().unwrap();
-    child.wait().unwrap();
-    let said = fs::read_to_string(log.path()).unwrap();
-    assert!(address.is_some(), "it does not serve: {said}");
-    said
+    let mut server = Serving::of(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(arguments));
+    act(server.address());
+    server.stop_with(Signal::SIGKILL).err
 }
 
 #[test]
@@ -158,19 +141,9 @@ fn a_file_in_the_code_page_of_its_writer_is_served() {
 /// Starts a node whose quorum cannot come together, and returns the first line that says for whom it waits.
 fn waits_for(arguments: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
-    let mut child = klamm()
-        .args(["serve", "--listen", "127.0.0.1:0", "-d"])
-        .arg(folder.path())
-        .args(arguments)
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
-    let line = { lines }.find(|line| line.contains("waiting for the quorum"));
-    child.kill().unwrap();
-    child.wait().unwrap();
-    line.expect("a line before the node gives up")
+    let mut command = klamm();
+    command.args(["serve", "--listen", "127.0.0.1:0", "-d"]).arg(folder.path()).args(arguments);
+    Serving::launch(&mut command).wait_for_log("waiting for the quorum")
 }
 
 #[test]

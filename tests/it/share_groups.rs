@@ -25,7 +25,7 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use tokio::net::UnixStream;
 
 use crate::harness::{Client, TestBroker, batch, name_of};
-use crate::quorum_nodes::nodes::eventually;
+use crate::support::eventually;
 use crate::{adoption, groups, metrics};
 
 pub fn heartbeat(group: &str, member_epoch: i32, topic: &str) -> ShareGroupHeartbeatRequest {

@@ -16,6 +16,7 @@ use klamm_record::{
 use klamm_types::Uuid;
 
 use crate::harness::{Client, TestBroker, batch, drop_from_page_cache, name_of, now_ms};
+use crate::support::eventually;
 use crate::transactional_partitions as transactions;
 
 const ACCEPT: i8 = 1;
@@ -62,10 +63,11 @@ async fn move_to(client: &mut Client, topic_id: Uuid, state_epoch: i32, start_of
     let topics = vec![state::InitializeStateData { topic_id, partitions, ..Default::default() }];
     let request =
         state::InitializeShareGroupStateRequest { group_id: "g".into(), topics, ..Default::default() };
-    let mut code = "COORDINATOR_LOAD_IN_PROGRESS";
-    while code == "COORDINATOR_LOAD_IN_PROGRESS" {
-        code = name_of(client.ask_latest(&request).await.results[0].partitions[0].error_code);
-    }
+    let code = eventually("the share coordinator is loaded", async || {
+        let code = name_of(client.ask_latest(&request).await.results[0].partitions[0].error_code);
+        (code != "COORDINATOR_LOAD_IN_PROGRESS").then_some(code)
+    })
+    .await;
     assert_eq!(code, "NONE");
 }
 

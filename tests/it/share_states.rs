@@ -21,7 +21,7 @@ use crate::adoption::{LOG, copy_of, start};
 use crate::harness::{Client, TestBroker};
 use crate::kafka_metadata::remove_guards;
 use crate::random::Random;
-use crate::serving::klamm;
+use crate::support::{eventually, klamm};
 
 const GROUP: &str = "share-group";
 const STATE_EPOCH: i32 = 5;
@@ -34,16 +34,12 @@ async fn ask<A: StateApi>(
     state: State,
 ) -> Result<State, ErrorCode> {
     let request = A::build_request(GROUP, vec![(place, state)]);
-    loop {
-        match A::response_entries(&client.ask_latest(&request).await)
-            .remove(0)
-            .1
-            .map_err(|refusal| refusal.code())
-        {
-            Err(ErrorCode::CoordinatorLoadInProgress) => {}
-            answer => return answer,
-        }
-    }
+    eventually("the share coordinator is loaded", async || {
+        let result = A::response_entries(&client.ask_latest(&request).await).remove(0).1;
+        Some(result.map_err(|refusal| refusal.code()))
+            .filter(|result| !matches!(result, Err(ErrorCode::CoordinatorLoadInProgress)))
+    })
+    .await
 }
 
 /// A broker with one share coordinator and a topic of two partitions, the first of them initialized.
@@ -93,7 +89,10 @@ impl Scene {
     }
 
     async fn until_the_log_has(&mut self, records: i64) {
-        while self.offset(EARLIEST).await + records != self.offset(LATEST).await {}
+        eventually("the log is pruned", async || {
+            self.offset(EARLIEST).await + records == self.offset(LATEST).await
+        })
+        .await;
     }
 }
 

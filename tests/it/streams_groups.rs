@@ -17,8 +17,7 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use serde_json::json;
 
 use crate::harness::{Client, TestBroker, name_of};
-use crate::quorum_nodes::nodes::eventually;
-use crate::serving::{klamm, run};
+use crate::support::{eventually, klamm, run};
 use crate::{groups, metrics};
 
 pub const NO_DELAYS: [(&str, &str); 3] = [

@@ -1,11 +1,10 @@
 //! `serve --registry`: the registry as a child process of the broker.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader, Lines};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 
 use base64::Engine as _;
@@ -20,96 +19,64 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::ports::closed_port;
-use crate::quorum_nodes::nodes::eventually;
-use crate::serving::{Said, klamm, run};
+use crate::support::{KLAMM, Said, Serving, eventually, eventually_blocking, klamm, run, run_with_input};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const VALIDATED: &str = "t:1,confluent.value.schema.validation=true";
 
-/// A broker with a registry, in a process group of its own.
-pub struct Broker {
-    process: Child,
-    stdout: Lines<BufReader<std::process::ChildStdout>>,
-    log: Lines<BufReader<ChildStderr>>,
-    address: String,
-    pub url: String,
+/// A broker with a registry, in a process group of its own. It is not ready yet.
+fn launch(mut program: Command, dir: &Path, arguments: &[&str]) -> Serving {
+    program.args(["serve", "--registry", "127.0.0.1:0", "-d"]).arg(dir).args(arguments);
+    Serving::launch(program.env("KLAMM_LOG", "info").process_group(0))
 }
 
-impl Broker {
-    pub fn start(dir: &Path, arguments: &[&str]) -> Self {
-        Self::spawn(klamm(), dir, &[&["--listen", "127.0.0.1:0"], arguments].concat()).ready()
-    }
-
-    fn spawn(mut command: Command, dir: &Path, arguments: &[&str]) -> Self {
-        command.args(["serve", "--registry", "127.0.0.1:0", "-d"]).arg(dir).args(arguments);
-        command.env("KLAMM_LOG", "info").stdout(Stdio::piped()).stderr(Stdio::piped()).process_group(0);
-        let mut process = command.spawn().unwrap();
-        let stdout = BufReader::new(process.stdout.take().unwrap()).lines();
-        let log = BufReader::new(process.stderr.take().unwrap()).lines();
-        Self { process, stdout, log, address: String::new(), url: String::new() }
-    }
-
-    fn ready(mut self) -> Self {
-        [self.address, self.url] = ["listener=", "registry="].map(|key| {
-            let Some(Ok(line)) = self.stdout.next() else {
-                panic!("{:#?}", self.log.by_ref().collect::<Vec<_>>())
-            };
-            line.split([' ', ',']).find_map(|word| word.strip_prefix(key)).unwrap().to_owned()
-        });
-        self
-    }
-
-    fn pid(&self) -> Pid {
-        Pid::from_raw(self.process.id().cast_signed())
-    }
-
-    pub fn child(&self) -> Pid {
-        let is_child = |pid: &i32| {
-            let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-            status.contains(&format!("\nPPid:\t{}\n", self.pid()))
-        };
-        let pids =
-            fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
-        let children: Vec<i32> = pids.filter(is_child).collect();
-        assert_eq!(children.len(), 1, "{children:?}");
-        Pid::from_raw(children[0])
-    }
-
-    fn wait_for_log(&mut self, words: &str) -> String {
-        self.log.by_ref().map(Result::unwrap).find(|line| line.contains(words)).expect(words)
-    }
-
-    fn restart_child(&mut self) {
-        let child = self.child();
-        kill(child, Signal::SIGKILL).unwrap();
-        let line = self.wait_for_log("restarting the schema registry");
-        assert!(line.contains(&format!("process {child} ")) && line.contains("SIGKILL"), "{line}");
-        self.wait_for_log("the schema registry has restarted");
-    }
-
-    /// The exit code and the rest of the log, which ends only when the child has exited too.
-    fn wait(mut self) -> (Option<i32>, String) {
-        let log = self.log.by_ref().map(|line| line.unwrap() + "\n").collect();
-        (self.process.wait().unwrap().code(), log)
-    }
-
-    /// Produces a record that names schema `id` to the topic `t`.
-    fn produce(&self, id: u8) -> Said {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        fs::write(file.path(), [0, 0, 0, 0, id, 0, b'\n']).unwrap();
-        run(klamm().args(["produce", "t", "-b", &self.address]).stdin(file.reopen().unwrap()))
-    }
-
-    pub fn client(&self) -> Client {
-        Client::of(&self.url)
-    }
+fn ready(broker: Serving) -> Serving {
+    broker.registry_url();
+    broker
 }
 
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+pub fn with_registry(dir: &Path, arguments: &[&str]) -> Serving {
+    ready(launch(klamm(), dir, &[&["--listen", "127.0.0.1:0"], arguments].concat()))
+}
+
+fn all_pids() -> impl Iterator<Item = i32> {
+    fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
+}
+
+pub fn child_of(broker: &Serving) -> Pid {
+    let is_child = |pid: &i32| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+        status.contains(&format!("\nPPid:\t{}\n", broker.pid()))
+    };
+    let children: Vec<i32> = all_pids().filter(is_child).collect();
+    assert_eq!(children.len(), 1, "{children:?}");
+    Pid::from_raw(children[0])
+}
+
+fn restart_child(broker: &Serving) {
+    let child = child_of(broker);
+    kill(child, Signal::SIGKILL).unwrap();
+    let line = broker.wait_for_log("restarting the schema registry");
+    assert!(line.contains(&format!("process {child} ")) && line.contains("SIGKILL"), "{line}");
+    broker.wait_for_log("the schema registry has restarted");
+}
+
+/// The broker's exit code and log, once the child, which writes to the same log, has exited too.
+fn wait_for_both(mut broker: Serving) -> (Option<i32>, String) {
+    let code = broker.wait().code;
+    let log = broker.log_path().canonicalize().unwrap();
+    let writes_to_log = |pid| fs::read_link(format!("/proc/{pid}/fd/2")).is_ok_and(|file| file == log);
+    eventually_blocking("the child has exited", || !all_pids().any(writes_to_log));
+    (code, broker.log())
+}
+
+/// Produces a record that names schema `id` to the topic `t`.
+fn produce(broker: &Serving, id: u8) -> Said {
+    run_with_input(klamm().args(["produce", "t", "-b", broker.address()]), [0, 0, 0, 0, id, 0, b'\n'])
+}
+
+pub fn client_of(broker: &Serving) -> Client {
+    Client::of(broker.registry_url())
 }
 
 #[derive(Clone)]
@@ -189,43 +156,43 @@ fn password_file(password: &str) -> tempfile::NamedTempFile {
 #[tokio::test]
 async fn a_killed_child_is_restarted_on_its_port_and_the_broker_stops_cleanly() {
     let dir = tempfile::tempdir().unwrap();
-    let mut broker = Broker::start(dir.path(), &[]);
-    assert_eq!(fs::read(format!("/proc/{}/cmdline", broker.child())).unwrap(), b"klamm\0registry\0");
+    let broker = with_registry(dir.path(), &[]);
+    assert_eq!(fs::read(format!("/proc/{}/cmdline", child_of(&broker))).unwrap(), b"klamm\0registry\0");
     for (id, name) in [(1, "int"), (2, "long"), (3, "string")] {
-        assert_eq!(broker.client().register(name, name).await, (200, json!(id)));
-        broker.restart_child();
+        assert_eq!(client_of(&broker).register(name, name).await, (200, json!(id)));
+        restart_child(&broker);
     }
     assert_eq!(
-        broker.client().send("GET", "/subjects", "").await.unwrap().1,
+        client_of(&broker).send("GET", "/subjects", "").await.unwrap().1,
         json!(["int", "long", "string"])
     );
-    kill(broker.child(), Signal::SIGKILL).unwrap();
+    kill(child_of(&broker), Signal::SIGKILL).unwrap();
     broker.wait_for_log("restarting the schema registry");
-    kill(broker.pid(), Signal::SIGTERM).unwrap();
-    assert_eq!(broker.wait().0, Some(0));
+    broker.signal(Signal::SIGTERM);
+    assert_eq!(wait_for_both(broker).0, Some(0));
     assert!(dir.path().join(CLEAN_SHUTDOWN_FILE).exists());
 }
 
 #[tokio::test]
 async fn records_are_validated_without_the_child() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &["--topic", VALIDATED]);
-    assert_eq!(broker.client().register("t-value", "int").await, (200, json!(1)));
-    kill(broker.child(), Signal::SIGSTOP).unwrap();
-    broker.produce(1).well();
-    assert!(broker.produce(2).failed(1).contains("which subject t-value does not have"));
+    let broker = with_registry(dir.path(), &["--topic", VALIDATED]);
+    assert_eq!(client_of(&broker).register("t-value", "int").await, (200, json!(1)));
+    kill(child_of(&broker), Signal::SIGSTOP).unwrap();
+    produce(&broker, 1).well();
+    assert!(produce(&broker, 2).failed(1).contains("which subject t-value does not have"));
     // A child that does not respond cannot prevent a clean shutdown.
-    kill(broker.pid(), Signal::SIGTERM).unwrap();
-    assert_eq!(broker.wait().0, Some(0));
+    broker.signal(Signal::SIGTERM);
+    assert_eq!(wait_for_both(broker).0, Some(0));
     assert!(dir.path().join(CLEAN_SHUTDOWN_FILE).exists());
-    Broker::start(dir.path(), &[]).produce(1).well();
+    produce(&with_registry(dir.path(), &[]), 1).well();
 }
 
 #[test]
 fn the_child_exits_when_its_parent_is_killed() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &[]);
-    let (address, child) = (broker.url.replace("http://", ""), broker.child());
+    let broker = with_registry(dir.path(), &[]);
+    let (address, child) = (broker.registry_url().replace("http://", ""), child_of(&broker));
     let files = fs::read_dir(format!("/proc/{child}/fd"))
         .unwrap()
         .filter_map(|fd| fs::read_link(fd.ok()?.path()).ok());
@@ -235,33 +202,32 @@ fn the_child_exits_when_its_parent_is_killed() {
         "it inherits no log file or lock"
     );
     let connection = TcpStream::connect(&address).unwrap();
-    kill(broker.pid(), Signal::SIGKILL).unwrap();
-    assert_eq!(broker.wait().0, None);
+    broker.signal(Signal::SIGKILL);
+    assert_eq!(wait_for_both(broker).0, None);
     assert!(!matches!(connection.peek(&mut [0]), Ok(1..)));
 }
 
 #[test]
 fn ctrl_c_stops_both_without_a_restart() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &[]);
-    killpg(broker.pid(), Signal::SIGINT).unwrap();
-    let (code, log) = broker.wait();
+    let broker = with_registry(dir.path(), &[]);
+    killpg(Pid::from_raw(broker.pid().cast_signed()), Signal::SIGINT).unwrap();
+    let (code, log) = wait_for_both(broker);
     assert!(code == Some(130) && !log.contains("restarting") && !log.contains("killing"), "{code:?}: {log}");
     assert!(dir.path().join(CLEAN_SHUTDOWN_FILE).exists());
 }
 
 #[tokio::test]
 async fn the_child_is_restarted_after_the_binary_was_replaced() {
-    let binary = Path::new(env!("CARGO_BIN_EXE_klamm"));
+    let binary = Path::new(KLAMM);
     let (dir, bin) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in(binary.parent().unwrap()).unwrap());
     let installed = bin.path().join("klamm");
     fs::hard_link(binary, &installed).unwrap();
-    let mut broker =
-        Broker::spawn(Command::new(&installed), dir.path(), &["--listen", "127.0.0.1:0"]).ready();
+    let broker = ready(launch(Command::new(&installed), dir.path(), &["--listen", "127.0.0.1:0"]));
     fs::remove_file(&installed).unwrap();
     fs::write(&installed, "another version").unwrap();
-    broker.restart_child();
-    assert_eq!(broker.client().statuses().await, [200, 200]);
+    restart_child(&broker);
+    assert_eq!(client_of(&broker).statuses().await, [200, 200]);
 }
 
 #[test]
@@ -285,22 +251,22 @@ fn a_failed_start_of_the_registry_ends_the_broker_cleanly() {
 async fn the_registry_does_not_depend_on_a_users_password() {
     let (dir, first, second) =
         (tempfile::tempdir().unwrap(), password_file("first"), password_file("second"));
-    let broker = Broker::start(dir.path(), &["--user", &format!("anna=file:{}", first.path().display())]);
-    assert_eq!(broker.client().statuses().await, [401, 401]);
-    assert_eq!(broker.client().as_user("anna:first").statuses().await, [200, 200]);
+    let broker = with_registry(dir.path(), &["--user", &format!("anna=file:{}", first.path().display())]);
+    assert_eq!(client_of(&broker).statuses().await, [401, 401]);
+    assert_eq!(client_of(&broker).as_user("anna:first").statuses().await, [200, 200]);
     on_directory(
         dir.path(),
         &["users", "passwd", "anna", "--password-file", second.path().to_str().unwrap()],
     );
-    let client = broker.client().as_user("anna:first");
+    let client = client_of(&broker).as_user("anna:first");
     eventually("the old password is refused", || async {
         (client.statuses().await == [401, 401]).then_some(())
     })
     .await;
     drop(broker);
-    let broker = Broker::start(dir.path(), &["--user", "anna"]);
-    assert_eq!(broker.client().as_user("anna:first").statuses().await, [401, 401]);
-    assert_eq!(broker.client().as_user("anna:second").statuses().await, [200, 200]);
+    let broker = with_registry(dir.path(), &["--user", "anna"]);
+    assert_eq!(client_of(&broker).as_user("anna:first").statuses().await, [401, 401]);
+    assert_eq!(client_of(&broker).as_user("anna:second").statuses().await, [200, 200]);
 }
 
 #[tokio::test]
@@ -316,9 +282,9 @@ async fn sasl_and_acls_of_the_configuration_apply_beside_an_internal_plaintext_l
         "super.users=User:ANONYMOUS;User:admin",
         AUTHORIZER,
     ]);
-    let broker = Broker::spawn(klamm(), dir.path(), &arguments).ready();
+    let broker = ready(launch(klamm(), dir.path(), &arguments));
     on_directory(dir.path(), &["acls", "allow", "reader", "read", "topic:_schemas"]);
-    let client = broker.client();
+    let client = client_of(&broker);
     assert_eq!(client.statuses().await, [401, 401]);
     for (user, expected) in [
         ("admin:wrong", [401, 401]),
@@ -345,8 +311,8 @@ async fn credentials_are_checked_although_anonymous_clients_are_admitted() {
         (&[], [200, 200]),
     ] {
         let dir = tempfile::tempdir().unwrap();
-        let broker = Broker::spawn(klamm(), dir.path(), &settings(&[&common[..], more].concat())).ready();
-        let client = broker.client();
+        let broker = ready(launch(klamm(), dir.path(), &settings(&[&common[..], more].concat())));
+        let client = client_of(&broker);
         assert_eq!(client.as_user("admin:a").statuses().await, [200, 200], "{more:?}");
         assert_eq!(client.as_user("admin:wrong").statuses().await, [401, 401], "{more:?}");
         assert_eq!(client.statuses().await, anonymous, "{more:?}");
@@ -356,9 +322,9 @@ async fn credentials_are_checked_although_anonymous_clients_are_admitted() {
 #[tokio::test]
 async fn anonymous_clients_have_only_their_own_acls() {
     let dir = tempfile::tempdir().unwrap();
-    let broker = Broker::start(dir.path(), &settings(&[AUTHORIZER]));
+    let broker = with_registry(dir.path(), &settings(&[AUTHORIZER]));
     on_directory(dir.path(), &["acls", "allow", "ANONYMOUS", "read", "topic:_schemas"]);
-    assert_eq!(broker.client().statuses().await, [200, 403]);
+    assert_eq!(client_of(&broker).statuses().await, [200, 403]);
 }
 
 #[tokio::test]
@@ -382,8 +348,8 @@ async fn client_certificates_are_principals_and_renewed_certificates_are_served(
     let fixed =
         ["listeners=SSL://127.0.0.1:0", "ssl.client.auth=required", "super.users=User:CN=admin", AUTHORIZER];
     let arguments = [settings(&fixed), settings(&[&stores[0], &stores[1]])].concat();
-    let mut broker = Broker::spawn(klamm(), dir.path(), &arguments).ready();
-    let client = broker.client();
+    let broker = ready(launch(klamm(), dir.path(), &arguments));
+    let client = client_of(&broker);
     let user = |name, trusted| client.with_tls(trusted, Some(old.0.issue_to_client(name, now_ms).unwrap()));
     assert_eq!(client.with_tls(&old.1, None).send("GET", "/subjects", "").await, None);
     assert_eq!(user("other", &old.1).statuses().await, [403, 403]);
@@ -395,7 +361,7 @@ async fn client_certificates_are_principals_and_renewed_certificates_are_served(
     assert_eq!(user("admin", &new.1).statuses().await, [200, 200]);
     // A restarted child gets the certificate that the broker uses, not what the file contains by then.
     fs::write(&keystore, "damaged").unwrap();
-    broker.restart_child();
+    restart_child(&broker);
     assert_eq!(user("admin", &new.1).statuses().await, [200, 200]);
 }
 
@@ -408,11 +374,11 @@ async fn the_registries_of_a_secured_cluster_share_their_schemas() {
     let spawned = ["1", "2"].map(|node| {
         let arguments =
             ["--node", node, "--quorum", &quorum, "--listen", &closed_port(), &tls, "--user", &user];
-        Broker::spawn(klamm(), &dir.path().join(node), &arguments)
+        launch(klamm(), &dir.path().join(node), &arguments)
     });
-    let brokers = spawned.map(Broker::ready);
+    let brokers = spawned.map(ready);
     for (id, broker, name) in [(1, &brokers[0], "int"), (2, &brokers[1], "long")] {
-        let client = broker.client().with_tls(&dir.path().join("tls/ca.pem"), None);
+        let client = client_of(broker).with_tls(&dir.path().join("tls/ca.pem"), None);
         assert_eq!(client.statuses().await, [401, 401]);
         let client = client.as_user("anna:secret");
         // The first election may still be in progress.

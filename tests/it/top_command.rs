@@ -3,13 +3,12 @@
 use std::fs::File;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Stdio};
-use std::time::{Duration, Instant};
 
 use nix::pty::{OpenptyResult, Winsize, openpty};
 use nix::sys::signal::Signal;
 use nix::sys::termios::{Termios, tcgetattr};
 
-use crate::serving::{Serving, klamm, send_signal};
+use crate::support::{Deadline, Serving, klamm, send_signal};
 
 #[test]
 fn each_round_is_a_json_object() {
@@ -78,9 +77,10 @@ impl Shown {
 
     /// Reads until `text` has come.
     fn await_text(&mut self, text: &str) {
-        let (mut bytes, deadline) = ([0; 4096], Instant::now() + Duration::from_secs(60));
+        let deadline = Deadline::new(text);
+        let mut bytes = [0; 4096];
         while !self.seen.contains(text) {
-            assert!(Instant::now() < deadline, "{text:?} is not in {:?}", self.seen);
+            assert!(!deadline.has_passed(), "{text:?} is not in {:?}", self.seen);
             let count = self.person.read(&mut bytes).unwrap();
             self.seen += &String::from_utf8_lossy(&bytes[..count]);
         }

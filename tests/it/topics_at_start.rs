@@ -1,7 +1,7 @@
 //! `klamm serve --topic` and `--durable`: what is there when the ready line comes.
 
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 /// What a broker that does not start says.
 fn refused(arguments: &[&str], code: i32) -> String {

@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::{Checked, Pass};
@@ -16,6 +15,7 @@ use klamm_record::BatchRef;
 
 use crate::harness::{TestBroker, batch_at as batch_at_time, idempotent, now_ms};
 use crate::random::Random;
+use crate::support::{klamm, run};
 
 fn testdata(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka").join(name)
@@ -119,9 +119,8 @@ fn each_damaged_partition_is_found_with_its_place() {
 
 /// Runs the command on `path`: its exit code and stdout.
 fn verify(path: &Path, args: &[&str]) -> (i32, String) {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_klamm")).arg("verify").args(args).arg(path).output().unwrap();
-    (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    let output = run(klamm().arg("verify").args(args).arg(path));
+    (output.code.unwrap(), output.out)
 }
 
 #[test]
@@ -649,9 +648,6 @@ fn a_repair_of_random_damage_never_loses_a_sound_batch() {
 async fn a_directory_in_use_is_not_repaired() {
     let broker = TestBroker::start().await;
     let root = broker.dir().to_owned();
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_klamm")).args(["verify", "--repair"]).arg(&root).output().unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    let said = String::from_utf8(output.stderr).unwrap();
+    let said = run(klamm().args(["verify", "--repair"]).arg(&root)).failed(1);
     assert!(said.contains("is in use by another process") && said.contains("stop it before"), "{said}");
 }

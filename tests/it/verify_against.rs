@@ -6,7 +6,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use crate::adoption::copy_folder;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, eventually_blocking, klamm, run};
 
 fn produce(broker: &Serving, arguments: &[&str], lines: &str) {
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -134,7 +134,9 @@ fn records_that_compaction_has_replaced_since_are_no_difference() {
     produce(&source, &keyed, &lines(3));
     let early = backup(&source);
     produce(&source, &keyed, &lines(60));
-    while source.ask(&["consume", "t", "-c", "1", "-f", "%o"]).well().parse::<i64>().unwrap() < 3 {}
+    eventually_blocking("the source is compacted", || {
+        source.ask(&["consume", "t", "-c", "1", "-f", "%o"]).well().parse::<i64>().unwrap() >= 3
+    });
     against(&source, early.path(), &["--overlap"]).well();
     source.ask(&["backup", early.path().to_str().unwrap()]).well();
     against(&source, early.path(), &[]).well();

@@ -2,50 +2,18 @@
 //! erased among them.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
 use std::sync::LazyLock;
 
-use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, run, send_signal};
+use crate::support::{Said, Serving, klamm, run};
 
-/// `klamm serve`, which is killed with its owner.
-struct Server {
-    child: Child,
-    address: String,
-}
-
-impl Server {
-    fn start(dirs: &[PathBuf]) -> Self {
-        let mut command = klamm();
-        command.args(["serve", "--listen", "127.0.0.1:0"]);
-        dirs.iter().for_each(|dir| _ = command.arg("-d").arg(dir));
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let mut ready = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut ready).unwrap();
-        let listener = ready.split_whitespace().find_map(|word| word.strip_prefix("listener="));
-        let address = listener.unwrap_or_else(|| panic!("no ready line but {ready:?}")).to_owned();
-        Self { child, address }
-    }
-
-    fn ask(&self, command: &mut Command) {
-        run(command.args(["-b", &self.address])).well();
-    }
-
-    fn stop(mut self) {
-        send_signal(self.child.id(), Signal::SIGTERM);
-        assert!(self.child.wait().unwrap().success());
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn serve(dirs: &[PathBuf]) -> Serving {
+    let mut command = klamm();
+    command.args(["serve", "--listen", "127.0.0.1:0"]);
+    dirs.iter().for_each(|dir| _ = command.arg("-d").arg(dir));
+    Serving::of(&mut command)
 }
 
 fn dirs_in(folder: &TempDir) -> [PathBuf; 2] {
@@ -65,10 +33,10 @@ fn copy(from: &Path, to: &Path) {
 fn stopped() -> (TempDir, [PathBuf; 2]) {
     static MADE: LazyLock<TempDir> = LazyLock::new(|| {
         let folder = tempfile::tempdir().unwrap();
-        let server = Server::start(&dirs_in(&folder));
-        server.ask(klamm().args(["topics", "create", "plain", "-p", "4"]));
+        let server = serve(&dirs_in(&folder));
+        server.ask(&["topics", "create", "plain", "-p", "4"]).well();
         for partition in ["0", "1", "2", "3"] {
-            server.ask(klamm().args(["produce", "plain", "-p", partition, "Cargo.toml"]));
+            server.ask(&["produce", "plain", "-p", partition, "Cargo.toml"]).well();
         }
         server.stop();
         folder
@@ -116,10 +84,10 @@ fn change(dir: &Path, key: &str, value: &str) {
 fn nothing_is_found_in_the_directories_of_a_healthy_node_stopped_running_or_killed() {
     let (_folder, dirs) = stopped();
     assert!(!is_sound(&dirs).contains("note:"));
-    let server = Server::start(&dirs);
-    server.ask(klamm().args(["topics", "create", "later", "-p", "6"]));
+    let server = serve(&dirs);
+    server.ask(&["topics", "create", "later", "-p", "6"]).well();
     is_sound(&dirs);
-    server.ask(klamm().args(["topics", "delete", "later"]));
+    server.ask(&["topics", "delete", "later"]).well();
     is_sound(&dirs);
     drop(server);
     is_sound(&dirs);
@@ -142,7 +110,7 @@ fn properties_that_do_not_agree_are_damage() {
         is_damage(&dirs, "and so is that of");
         let said = verify(&["--repair"], &dirs);
         assert!(said.code == Some(0) && said.out.contains("mended"), "{said:?}");
-        Server::start(&dirs).stop();
+        serve(&dirs).stop();
     }
 }
 
@@ -198,7 +166,7 @@ fn directories_without_their_metadata_log_are_said_to_be_unchecked() {
 #[test]
 fn a_directory_that_its_broker_did_not_have_last_time_is_no_damage() {
     let (_folder, dirs) = stopped();
-    Server::start(&dirs[..1]).stop();
+    serve(&dirs[..1]).stop();
     assert!(is_sound(&dirs).contains("that directory was not among those it had"));
 }
 

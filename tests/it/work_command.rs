@@ -1,9 +1,9 @@
 //! `work`, `produce --delay`, and what the other commands show of share groups, against a running broker.
 
 use std::fs::{self, File, Permissions};
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use klamm_client::{Bootstrap, ClientOptions, Cluster, Group};
 use nix::sys::signal::Signal;
@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use serde_json::{Value, json};
 
-use crate::serving::{Said, Serving, klamm, run, send_signal};
+use crate::support::{Process, Said, Serving, klamm, run};
 
 /// Prints a record with its delivery count, and leaves the record in `$job`.
 const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
@@ -52,7 +52,7 @@ fn lag(broker: &Serving) -> Value {
 
 /// A worker whose commands each wait for a line from `gate`.
 struct Held {
-    child: Child,
+    process: Process,
     gate: File,
 }
 
@@ -64,24 +64,15 @@ impl Held {
         let gate = File::options().read(true).write(true).open(path).unwrap();
         let mut command =
             worker(broker, &["-j", &jobs.to_string()], &["sh", "-c", "exec < gate; echo; read line"]);
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        child.stdout.as_mut().unwrap().read_exact(&mut vec![0; jobs]).unwrap();
-        Self { child, gate }
+        let process = Process::start(&mut command);
+        process.lines(jobs);
+        Self { process, gate }
     }
 
     /// Returns what the worker says to it.
-    fn interrupt(&mut self) -> String {
-        send_signal(self.child.id(), Signal::SIGINT);
-        let mut line = String::new();
-        BufReader::new(self.child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-        line
-    }
-}
-
-impl Drop for Held {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    fn interrupt(&self) -> String {
+        self.process.signal(Signal::SIGINT);
+        self.process.log_line()
     }
 }
 
@@ -274,7 +265,7 @@ fn an_interrupt_lets_what_runs_end_and_starts_nothing() {
     let mut held = Held::start(&broker, 2);
     assert!(held.interrupt().starts_with("waiting for 2 command"));
     held.gate.write_all(b"\n\n").unwrap();
-    assert_eq!(held.child.wait().unwrap().code(), Some(130));
+    assert_eq!(held.process.wait().code, Some(130));
     assert_eq!(work(&broker, &["-e"], TELL).well(), "c 1\n");
 }
 
@@ -284,7 +275,7 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
     let mut held = Held::start(&broker, 1);
     held.interrupt();
     held.interrupt();
-    assert_eq!(held.child.wait().unwrap().code(), Some(130));
+    assert_eq!(held.process.wait().code, Some(130));
     assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\n");
 }
 

@@ -14,13 +14,12 @@ use klamm_net::outgoing::{Address, Connection, ConnectionOptions};
 use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_storage::checkpoint::SOCKET_FILE;
 use klamm_types::SystemClock;
-use node::{Node, Settings, Source};
+use node::{Settings, Source};
 use security::{Mechanism, Security, Who};
 
 use crate::harness::name_of;
 use crate::ports::{closed_port, free_port};
-use crate::quorum_nodes::nodes::eventually;
-use crate::serving::{klamm, run};
+use crate::support::{Serving, eventually, klamm, run};
 
 /// What each client gets on a Kafka listener, and for a read and a change in the registry. `None`: it is not let in.
 const EXPECTED: [(Who, Option<&str>, [u16; 2]); 4] = [
@@ -136,7 +135,7 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
     let mut ports =
         Ports { kafka: vec![client, internal], registry: String::new(), metrics: vec![closed_port()] };
     let serve = |name: &str, own: &[(&str, &str)], flags: &[&str]| {
-        Node::serve(&folder.path().join(name), source, &[security.settings(), settings(own)].concat(), flags)
+        node::launch(&folder.path().join(name), source, &[security.settings(), settings(own)].concat(), flags)
     };
     let voters = format!("1@127.0.0.1:{controller}");
     let quorum = [("controller.quorum.voters", voters.as_str()), ("controller.listener.names", "CONTROLLER")];
@@ -148,13 +147,12 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
         ports.metrics.push(closed_port());
         let listener = format!("CONTROLLER://127.0.0.1:{controller}");
         let own = [("process.roles", "controller"), ("node.id", "1"), ("listeners", &listener)];
-        let mut node = serve("controller", &[&quorum[..], &own].concat(), &["--metrics", &ports.metrics[1]]);
-        node.ready("node=");
+        let node = serve("controller", &[&quorum[..], &own].concat(), &["--metrics", &ports.metrics[1]]);
+        node.ready_line();
         node
     });
-    let mut broker =
-        serve("broker", &of_broker, &["--registry", "127.0.0.1:0", "--metrics", &ports.metrics[0]]);
-    ports.registry = broker.ready("registry=");
+    let broker = serve("broker", &of_broker, &["--registry", "127.0.0.1:0", "--metrics", &ports.metrics[0]]);
+    ports.registry = broker.registry_url().to_owned();
     security.write_admin_file(&format!("127.0.0.1:{client}"));
     check(&security, &ports).await;
     check_socket(&folder.path().join("broker"), is_standalone);
@@ -170,9 +168,8 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
 async fn check_separate_registry(security: &Security) {
     let mut command = klamm();
     command.args(["registry", "--login", "--listen", "127.0.0.1:0", "--topic", "t", "-F"]);
-    let mut registry =
-        Node::spawn(command.arg(security.folder.join("client.properties")), security.folder.join("log"));
-    check_registry(security, &registry.ready("listener=")).await;
+    let registry = Serving::of(command.arg(security.folder.join("client.properties")));
+    check_registry(security, registry.address()).await;
 }
 
 macro_rules! cells {
@@ -208,18 +205,18 @@ async fn tls_and_user_secure_every_port_although_super_users_is_set() {
     let [clients, controllers] = [(); 2].map(|()| [free_port(), free_port()]);
     let quorum = format!("1@127.0.0.1:{},2@127.0.0.1:{}", controllers[0], controllers[1]);
     let (tls, metrics) = (format!("--tls={}", folder.path().display()), [closed_port(), closed_port()]);
-    let mut nodes = [0, 1].map(|at| {
+    let nodes = [0, 1].map(|at| {
         let (id, listen) = ((at + 1).to_string(), format!("127.0.0.1:{}", clients[at]));
         let own = ["--node", &id, "--quorum", &quorum, "--listen", &listen, "--metrics", &metrics[at]];
         let flags = [&own[..], &[&tls, "--user", "root", "--registry", "127.0.0.1:0"]].concat();
-        Node::serve(
+        node::launch(
             &folder.path().join(&id),
             Source::Flags,
             &settings(&[("super.users", "User:other")]),
             &flags,
         )
     });
-    let [registry, _] = nodes.each_mut().map(|node| node.ready("registry="));
+    let [registry, _] = nodes.each_ref().map(|node| node.registry_url().to_owned());
     check(
         &security,
         &Ports { kafka: vec![clients[0]], registry: registry.clone(), metrics: metrics.to_vec() },

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::net::UnixStream;
 
 use crate::harness::Client;
-use crate::serving::Serving;
+use crate::support::Serving;
 
 /// A process whose resident memory may only grow by a cap.
 struct Capped {

@@ -36,11 +36,14 @@ async fn incomplete_kafka_requests_share_one_budget() {
 async fn the_registry_reads_bodies_under_one_budget_and_none_before_the_login() {
     for (flags, cap_mib) in [(&[][..], 160), (&["--user", "anna"], 16)] {
         let dir = tempfile::tempdir().unwrap();
-        let broker = supervised_registry::Broker::start(dir.path(), flags);
-        let memory = Capped::new(broker.child().as_raw().cast_unsigned());
+        let broker = supervised_registry::with_registry(dir.path(), flags);
+        let memory = Capped::new(supervised_registry::child_of(&broker).as_raw().cast_unsigned());
         let head = format!("POST /subjects/s/versions HTTP/1.1\r\nContent-Length: {}\r\n\r\n", 16 << 20);
-        let _stalled = stalled_requests(&broker.url.replace("http://", ""), head.as_bytes());
-        assert_eq!(broker.client().statuses().await, if flags.is_empty() { [200; 2] } else { [401; 2] });
+        let _stalled = stalled_requests(&broker.registry_url().replace("http://", ""), head.as_bytes());
+        assert_eq!(
+            supervised_registry::client_of(&broker).statuses().await,
+            if flags.is_empty() { [200; 2] } else { [401; 2] }
+        );
         memory.never_grew_by(cap_mib);
     }
 }

@@ -15,6 +15,7 @@ use klamm_protocol::{Request, Str};
 use super::{Broker, ask_many};
 use crate::harness::{Client, idempotent, name_of, produce_request};
 use crate::logins::door::{Door, plain};
+use crate::support::eventually;
 
 /// A broker with one shard of each coordinator, and the topic `t` of ten partitions.
 async fn coordinator() -> (Broker, Client) {
@@ -41,7 +42,10 @@ async fn store<R: Request>(
     request: impl Fn(usize) -> R,
     code: impl Fn(R::Response) -> i16,
 ) {
-    while name_of(code(client.ask(version, &request(count)).await)) == "COORDINATOR_LOAD_IN_PROGRESS" {}
+    eventually("the coordinator is loaded", async || {
+        name_of(code(client.ask(version, &request(count)).await)) != "COORDINATOR_LOAD_IN_PROGRESS"
+    })
+    .await;
     let codes = ask_many(client, (version, count), request, code).await;
     assert_eq!(codes.into_iter().find(|code| *code != 0).map(name_of), None);
 }

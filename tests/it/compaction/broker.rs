@@ -11,7 +11,7 @@ use klamm_record::{BatchBuilder, Compression};
 
 use crate::harness::{Client, TestBroker, batch, name_of, now_ms};
 use crate::moves::{arrived, here_and_there, move_to};
-use crate::serving::Serving;
+use crate::support::{Serving, eventually, eventually_blocking, klamm, run};
 
 /// Cleans whatever is dirty, as soon as it is.
 const EAGER: [(&str, &str); 2] =
@@ -36,14 +36,12 @@ async fn fill(client: &mut Client, topic: &str, count: usize) {
 
 /// Reads the topic again and again until `is_it` holds of its offsets.
 async fn read_until(client: &mut Client, topic: &str, is_it: impl Fn(&[i64]) -> bool) -> Vec<(i64, Vec<u8>)> {
-    loop {
+    eventually("the topic is compacted", async || {
         let read = client.read_all(topic, 0).await;
         let offsets: Vec<i64> = read.iter().map(|(offset, _)| *offset).collect();
-        if is_it(&offsets) {
-            return read;
-        }
-        tokio::task::yield_now().await;
-    }
+        is_it(&offsets).then_some(read)
+    })
+    .await
 }
 
 async fn set(client: &mut Client, topic: &str, name: &str, value: &str) {
@@ -178,9 +176,9 @@ fn commands_read_a_log_with_holes() {
         serving.ask(&arguments).well();
     }
     // Up to the active segment: nothing is left that a round between two reads would clean.
-    while cleaned_up_to(serving.dir(), "t") != Some(active_base(&serving.dir().join("t-0"))) {
-        std::thread::yield_now();
-    }
+    eventually_blocking("the log is cleaned", || {
+        cleaned_up_to(serving.dir(), "t") == Some(active_base(&serving.dir().join("t-0")))
+    });
     let read = serving.ask(&["consume", "t", "-e", "-f", "%o %k %s\n"]).well();
     assert!(read.ends_with("599 key-9 299\n"), "{read}");
     let middle = serving.ask(&["consume", "t", "-o", "3", "-c", "1", "-f", "%o\n"]).well();
@@ -188,7 +186,7 @@ fn commands_read_a_log_with_holes() {
     let from_directory = serving.read(&["consume", "t", "-e", "-f", "%o %k %s\n"]).well();
     assert_eq!(from_directory, read);
     let dump = serving.dir().join("t-0");
-    let dumped = crate::serving::run(crate::serving::klamm().arg("dump-segment").arg(&dump)).well();
+    let dumped = run(klamm().arg("dump-segment").arg(&dump)).well();
     assert!(dumped.contains("baseOffset: 599"), "{dumped}");
 }
 
@@ -204,15 +202,11 @@ async fn a_log_that_moves_to_another_directory_stays_as_clean_as_it_was() {
         let text = std::fs::read_to_string(dir.join("cleaner-offset-checkpoint")).unwrap_or_default();
         text.lines().find(|line| line.starts_with("t 0 ")).map(str::to_owned)
     };
-    while entry(&here).is_none() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the log is cleaned", async || entry(&here).is_some()).await;
     // Nothing is due any more, so that no round writes what the move should have kept.
     set(&mut client, "t", "min.cleanable.dirty.ratio", "1").await;
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
     arrived(&mut client, &there).await;
-    while entry(&there).is_none() || entry(&here).is_some() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the checkpoint has moved", async || entry(&there).is_some() && entry(&here).is_none()).await;
     fill(&mut client, "t", 1).await;
 }

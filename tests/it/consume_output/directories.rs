@@ -3,7 +3,7 @@
 use nix::sys::signal::Signal;
 
 use super::Target;
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 #[test]
 fn a_group_goes_on_where_its_last_run_stopped() {
@@ -75,18 +75,21 @@ fn a_member_and_a_pipe_outlast_the_commands_that_hold_the_directory() {
     target.run(&["topics", "create", "u"]).well();
     let mut holder = target.start(&["consume", "t", "-g", "holder"]);
     assert_eq!(holder.line(), "0");
-    let member = target.start(&["consume", "u", "-g", "g"]);
-    let pipe = target.start(&["pipe", "t", "u", "-g", "pipe", "--", "cat"]);
+    let mut member = target.start(&["consume", "u", "-g", "g"]);
+    let mut pipe = target.start(&["pipe", "t", "u", "-g", "pipe", "--", "cat"]);
     assert_eq!(member.line(), "0");
     for (number, signal) in [("1", Signal::SIGKILL), ("2", Signal::SIGKILL), ("3", Signal::SIGTERM)] {
-        holder.stop(signal);
+        holder.stop_with(signal);
         target.produce(&["t"], number);
         assert_eq!(member.line(), number);
         // A broker takes the directory over from whoever has it now.
         holder = target.start(&["serve", "--listen", "127.0.0.1:0"]);
         holder.line();
     }
-    assert_eq!((member.stop(Signal::SIGTERM), pipe.stop(Signal::SIGTERM)), (Some(0), Some(0)));
+    assert_eq!(
+        (member.stop_with(Signal::SIGTERM).code, pipe.stop_with(Signal::SIGTERM).code),
+        (Some(0), Some(0))
+    );
     assert_eq!(target.run(&["consume", "u", "-e"]).well(), "0\n1\n2\n3\n");
     assert_eq!(target.run(&["consume", "u", "-e", "-g", "g"]).well(), "");
 }

@@ -7,19 +7,18 @@ use std::process::{Child, Stdio};
 
 use nix::sys::signal::Signal;
 
-use super::{Broker, PATIENCE, Running, Target, lines_of};
+use super::{Broker, Target};
+use crate::support::{Process, Said, eventually_blocking};
 
 const CONSUMER_PROTOCOL: [&str; 2] = ["-X", "group.protocol=consumer"];
 
 /// Reads one line as `head -1` does, and returns the exit code of the writer.
 fn after_one_line(mut child: Child, stdout: impl Read) -> Option<i32> {
     BufReader::new(stdout).read_line(&mut String::new()).unwrap();
-    // The stream ends with the process, and only a command that goes on is killed.
-    let said = lines_of(child.stderr.take().unwrap()).recv_timeout(PATIENCE);
-    if said != Err(std::sync::mpsc::RecvTimeoutError::Disconnected) {
-        child.kill().unwrap();
-    }
-    child.wait().unwrap().code()
+    eventually_blocking("the writer has exited", || child.try_wait().unwrap());
+    let output = Said::from(child.wait_with_output().unwrap());
+    assert_eq!(output.err, "");
+    output.code
 }
 
 #[test]
@@ -46,7 +45,7 @@ fn a_command_that_waits_ends_when_its_reader_does() {
 }
 
 /// Readers of `t` of every kind. The last one reads what a pipe makes of it, and the pipe comes second.
-fn readers(target: &Target) -> ([Running; 4], Running) {
+fn readers(target: &Target) -> ([Process; 4], Process) {
     target.run(&["topics", "create", "copy"]).well();
     let readers = [
         target.start(&["consume", "t"]),
@@ -62,23 +61,23 @@ fn readers_warn_while_their_broker_is_away_and_go_on_when_it_is_back() {
     let mut broker = Broker::new();
     let target = broker.target.clone();
     target.produce(&["t"], "before\n");
-    let (readers, pipe) = readers(&target);
+    let (readers, mut pipe) = readers(&target);
     let mut impatient = target.start(&["consume", "t", "--timeout", "3s"]);
     for reader in readers.iter().chain([&impatient]) {
         assert_eq!(reader.line(), "before");
     }
     broker.stop(Signal::SIGKILL);
     for reader in readers.iter().chain([&pipe]) {
-        reader.says("; retrying");
+        reader.wait_for_log("; retrying");
     }
-    impatient.says("error: t-0: no broker is available");
-    assert_eq!(impatient.child.wait().unwrap().code(), Some(1));
+    impatient.wait_for_log("error: t-0: no broker is available");
+    assert_eq!(impatient.wait().code, Some(1));
     broker.start();
     target.produce(&["t"], "after\n");
     for reader in &readers {
         assert_eq!(reader.line(), "after");
     }
-    assert_eq!(pipe.stop(Signal::SIGTERM), Some(0));
+    assert_eq!(pipe.stop_with(Signal::SIGTERM).code, Some(0));
 }
 
 #[test]
@@ -91,7 +90,7 @@ fn readers_say_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new
         assert_eq!([reader.line(), reader.line()], ["old", "older"]);
     }
     target.run(&["topics", "delete", "t", "--execute"]).well();
-    readers[0].says("topic t was deleted");
+    readers[0].wait_for_log("topic t was deleted");
     target.run(&["topics", "create", "t", "-p", "3"]).well();
     for (partition, value) in [("0", "first"), ("2", "last")] {
         target.produce(&["t", "-p", partition], value);
@@ -100,7 +99,7 @@ fn readers_say_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new
         }
     }
     for reader in readers[1..3].iter().chain([&pipe]) {
-        reader.says("was deleted");
+        reader.wait_for_log("was deleted");
     }
 }
 
@@ -116,7 +115,7 @@ fn a_reader_follows_a_topic_that_is_replaced_at_once_by_one_with_fewer_partition
     target.run(&["topics", "delete", "t", "--execute"]).well();
     target.produce(&["t"], "new\n");
     assert_eq!(reader.line(), "new");
-    reader.says("t-0: the topic was deleted and recreated");
+    reader.wait_for_log("t-0: the topic was deleted and recreated");
     target.produce(&["other"], "2\n");
     assert_eq!(reader.line(), "2");
 }

@@ -1,10 +1,9 @@
 //! `get` prints the newest value of a key, and exits with 4 if there is none.
 
-use std::io::Write as _;
 use std::os::unix::fs::FileExt as _;
-use std::process::Stdio;
 
 use super::{Broker, Target, on_both};
+use crate::support::Process;
 
 #[test]
 fn the_newest_value_is_found_however_far_back_it_is() {
@@ -52,8 +51,7 @@ fn values_of_open_and_aborted_transactions_do_not_count() {
     targets[0].produce(&["t", "-k", "a"], "committed");
     let watcher = targets[0].start(&["tail", "t", "-n", "+2", "--uncommitted"]);
     let mut command = targets[0].command(&["produce", "t", "-k", "a", "--transactional-id", "x"]);
-    let mut open = command.stdin(Stdio::piped()).spawn().unwrap();
-    open.stdin.as_mut().unwrap().write_all("pending\n".repeat(500).as_bytes()).unwrap();
+    let open = Process::with_input(&mut command, &"pending\n".repeat(500));
     (0..500).for_each(|_| assert_eq!(watcher.line(), "pending"));
     for target in &targets {
         assert_eq!(target.run(&["get", "t", "a"]).well(), "committed\n", "{}", target.0);
@@ -62,8 +60,7 @@ fn values_of_open_and_aborted_transactions_do_not_count() {
     }
     let tails = targets.each_ref().map(|target| target.start(&["tail", "t"]));
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "committed"));
-    open.kill().unwrap();
-    open.wait().unwrap();
+    drop(open);
     // A new producer with the same id aborts the transaction.
     targets[0].produce(&["t", "-k", "b", "--transactional-id", "x"], "next");
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "next"));
@@ -77,8 +74,7 @@ fn an_open_transaction_hides_all_later_records_however_far_back_it_begins() {
     targets[0].produce(&["t", "-K", ":"], "a:old");
     let watcher = targets[0].start(&["tail", "t", "-n", "+2", "--uncommitted"]);
     let mut command = targets[0].command(&["produce", "t", "-K", ":", "--transactional-id", "x"]);
-    let mut open = command.stdin(Stdio::piped()).spawn().unwrap();
-    open.stdin.as_mut().unwrap().write_all(b"b:open\n").unwrap();
+    let mut open = Process::with_input(&mut command, "b:open\n");
     assert_eq!(watcher.line(), "open");
     targets[0].produce(&["t", "-K", ":"], "a:new");
     targets[0].produce(&["t", "-K", ":"], "c:later\n".repeat(100));
@@ -94,8 +90,7 @@ fn an_open_transaction_hides_all_later_records_however_far_back_it_begins() {
     }
     let tails = targets.each_ref().map(|target| target.start(&["tail", "t", "-n", "2"]));
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "old"));
-    drop(open.stdin.take());
-    assert!(open.wait().unwrap().success());
+    open.finish().well();
     tails.iter().for_each(|tail| assert_eq!([tail.line(), tail.line()], ["open", "new"]));
 }
 

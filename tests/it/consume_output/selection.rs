@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Target;
-use crate::serving::{Said, klamm, run};
+use crate::support::{Said, klamm, run};
 
 /// Runs every command that has `--where` on the topic `t`. Each prints the values, one per line.
 fn with_each_command(dir: &Path, group: &str, condition: &str) -> Vec<Said> {
@@ -61,9 +61,10 @@ fn a_follower_reports_a_failing_condition_after_a_value_that_is_not_json() {
     let target = Target::dir(dir.path());
     target.produce(&["t"], "text\n");
     let following = target.start(&["consume", "t", "--where", ".a"]);
-    following.says("not JSON");
+    following.wait_for_log("not JSON");
     target.produce(&["t"], "5\n");
-    following.says("skipped 1 record on which a condition failed, at offset 1 of t-0: cannot index 5");
+    following
+        .wait_for_log("skipped 1 record on which a condition failed, at offset 1 of t-0: cannot index 5");
 }
 
 #[test]

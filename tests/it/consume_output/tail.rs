@@ -9,7 +9,7 @@ use serde_json::json;
 use super::terminal::shown_by;
 use super::{Broker, Target, on_both};
 use crate::harness::now_ms;
-use crate::serving::run;
+use crate::support::run;
 
 /// Writes records of partition, timestamp and value. Their timestamps must not make retention delete them.
 fn write(
@@ -126,9 +126,10 @@ fn since_is_local_time() {
 fn topics_and_partitions_that_appear_later_are_followed_from_their_beginning() {
     on_both(|target| {
         // In a directory, this also waits for it to be formatted.
-        let (named, matched) = (target.start(&["tail", "-f", "t"]), target.start(&["tail", "^t", "-n", "0"]));
-        named.says("waiting for it");
-        matched.says("waiting for");
+        let mut named = target.start(&["tail", "-f", "t"]);
+        let matched = target.start(&["tail", "^t", "-n", "0"]);
+        named.wait_for_log("waiting for it");
+        matched.wait_for_log("waiting for");
         let numbers: Vec<String> = (0..20).map(|number| number.to_string()).collect();
         target.produce(&["t"], numbers.join("\n"));
         let both_print =
@@ -148,8 +149,8 @@ fn topics_and_partitions_that_appear_later_are_followed_from_their_beginning() {
                 both_print(&format!("{partition} of {count}"));
             }
         }
-        named.says("deleted");
-        assert_eq!(named.stop(Signal::SIGINT), Some(130));
+        named.wait_for_log("deleted");
+        assert_eq!(named.stop_with(Signal::SIGINT).code, Some(130));
     });
 }
 
@@ -177,7 +178,7 @@ fn tail_outlasts_its_broker() {
     let tails = [target.start(&["tail", "^t"]), Target::dir(broker.dir.path()).start(&["tail", "^"])];
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "before"));
     broker.stop(Signal::SIGKILL);
-    tails[0].says("; retrying");
+    tails[0].wait_for_log("; retrying");
     broker.start();
     for topic in ["t", "two"] {
         target.produce(&[topic], topic);

@@ -1,13 +1,12 @@
 //! The commands that read or write a directory, and what the rule asks of each.
 
-use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use super::fixture::{files_of, finish, on, spawn};
-use crate::serving::{Said, send_signal};
+use super::fixture::{files_of, on};
+use crate::support::{Process, Said, Serving, klamm};
 
 /// What a command does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -118,23 +117,22 @@ fn stable(value: Value) -> Value {
 /// Serves directories to a consumer of `t` and then to a producer. The output is the consumer's, the exit code the
 /// broker's or else the producer's, and stderr has the consumer's failure and the broker's warnings.
 pub fn serve(dirs: &[&Path]) -> Said {
-    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
-    let dirs = dirs.iter().flat_map(|dir| ["-d".to_owned(), dir.display().to_string()]);
-    let mut broker =
-        spawn(words("serve --listen 127.0.0.1:0 --set log.retention.ms=-1").into_iter().chain(dirs), "");
-    let mut ready = String::new();
-    BufReader::new(broker.stdout.as_mut().unwrap()).read_line(&mut ready).unwrap();
-    let Some(address) = ready.split_whitespace().find_map(|word| word.strip_prefix("listener=")) else {
-        return finish(broker);
+    let mut command = klamm();
+    command.args(["serve", "--listen", "127.0.0.1:0", "--set", "log.retention.ms=-1"]);
+    dirs.iter().for_each(|dir| _ = command.arg("-d").arg(dir));
+    let mut broker = Serving::launch(&mut command);
+    if !broker.becomes_ready() {
+        return broker.wait();
+    }
+    let ask = |line: &str| {
+        Process::with_input(klamm().args(line.split(' ')).args(["-b", broker.address()]), "new\n").finish()
     };
-    let ask = |line: &str| finish(spawn(words(&format!("{line} -b {address}")), "new\n"));
     let (read, written) =
         (ask("consume t -e"), ask("produce t -X delivery.timeout.ms=3000 -X request.timeout.ms=2000"));
-    send_signal(broker.id(), Signal::SIGTERM);
-    let served = finish(broker);
+    let served = broker.stop_with(Signal::SIGTERM);
     let warnings = served.err.lines().filter(|line| line.contains("WARN") || line.contains("ERROR"));
     let err = warnings.chain(read.err.lines()).chain(written.err.lines()).collect::<Vec<_>>().join("\n");
-    Said { code: read.code.and(served.code).and(written.code), out: read.out, err }
+    Said { code: read.code.and(served.code).and(written.code), err, ..read }
 }
 
 /// What a command is held against.

@@ -2,20 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
-use std::sync::{LazyLock, mpsc};
-use std::time::Duration;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use klamm_record::{BatchBuilder, Compression, ProducerState, assign_offsets};
 use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, RealDisk};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
-use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, send_signal};
+use crate::support::{Process, Said, klamm};
 
 pub const CLEAN_MARK: &str = ".kafka_cleanshutdown";
 /// Topic `t` has four segments of so many offsets. A record's value is its offset.
@@ -25,8 +21,6 @@ pub const START: i64 = 2;
 pub const COMMITTED: i64 = 4;
 /// The timestamp of offset 0; each record is a second younger than the one before.
 pub const FIRST_MS: i64 = 1_700_000_000_000;
-/// A command that takes longer hangs.
-pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The content of each file by its path in the directory.
 pub type Files = BTreeMap<PathBuf, Vec<u8>>;
@@ -135,31 +129,11 @@ pub fn write_files(dir: &Path, files: &Files) {
 
 /// Runs a line on a directory, which stands where the line has `DIR`, or else behind `-d`.
 pub fn on(dir: &Path, line: &str, input: &str) -> Said {
-    finish(start(dir, line, input))
+    start(dir, line, input).finish()
 }
 
-pub fn start(dir: &Path, line: &str, input: &str) -> Child {
+pub fn start(dir: &Path, line: &str, input: &str) -> Process {
     let line = if line.contains("DIR") { line.to_owned() } else { format!("{line} -d DIR") };
-    spawn(line.split(' ').map(|word| word.replace("DIR", dir.to_str().unwrap())), input)
-}
-
-pub fn spawn(words: impl IntoIterator<Item = String>, input: &str) -> Child {
-    let mut command = klamm();
-    command.args(words).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    // A command that refuses reads nothing.
-    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-    child
-}
-
-/// Waits for a command. One that hangs is killed, and has no exit code.
-pub fn finish(child: Child) -> Said {
-    let (pid, (tell, ended)) = (child.id(), mpsc::channel());
-    std::thread::spawn(move || tell.send(child.wait_with_output().unwrap()));
-    let ended = ended.recv_timeout(PATIENCE).unwrap_or_else(|_| {
-        send_signal(pid, Signal::SIGKILL);
-        ended.recv().unwrap()
-    });
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    Said { code: ended.status.code(), out: text(&ended.stdout), err: text(&ended.stderr) }
+    let words = line.split(' ').map(|word| word.replace("DIR", dir.to_str().unwrap()));
+    Process::with_input(klamm().args(words), input)
 }

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::commands::serve;
 use super::fixture::{CLEAN_MARK, FIRST_MS, Files, files_of, on, write_files};
-use crate::serving::Said;
+use crate::support::Said;
 
 const MARKER_BYTES: usize = 78;
 const MARKER_TYPE_AT: usize = 69;

@@ -16,7 +16,7 @@ use super::faults::{Fault, targets};
 use super::fixture::{CLEAN_MARK, Files, START, committed, files_of, on, sound, write_files};
 use crate::harness::{TestBroker, batch};
 use crate::random::Random;
-use crate::serving::Said;
+use crate::support::Said;
 
 /// How many of the readers a damaged directory gets, unless it gets all.
 const READERS_IN_TURN: usize = 5;

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::{avro, json, nested, protobuf};
 use crate::ports::free_port;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 #[test]
 fn the_broker_and_the_commands_outlive_deep_schemas_and_records() {

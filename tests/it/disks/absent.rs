@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Disks, connect, write};
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 /// The line of the second directory's `meta.properties` that names it.
 fn id_of_second(disks: &Disks) -> String {

@@ -5,10 +5,9 @@ mod metadata_dir;
 mod offline;
 mod refusals;
 
+use nix::sys::signal::Signal;
 use std::fs;
-use std::io::Read as _;
 use std::path::PathBuf;
-use std::process::Stdio;
 
 use klamm_config::{BrokerConfig, Layers};
 use klamm_node::{NodeOptions, RunningNode};
@@ -17,7 +16,7 @@ use tokio::net::UnixStream;
 
 use crate::adoption::state_of;
 use crate::harness::{Client, batch};
-use crate::serving::klamm;
+use crate::support::{Serving, klamm};
 
 const METADATA: &str = "__cluster_metadata-0";
 const CLEAN_MARK: &str = ".kafka_cleanshutdown";
@@ -78,19 +77,9 @@ impl Disks {
 
     /// What `klamm serve` logs until it is ready. Paths in `arguments` may be short names.
     fn log_of_start(&self, arguments: &[&str]) -> String {
-        let mut server = klamm()
-            .current_dir(self.root.path())
-            .args(["serve", "--listen", "127.0.0.1:0"])
-            .args(arguments)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let ready = server.stdout.as_mut().unwrap().read_exact(&mut [0; 5]);
-        server.kill().unwrap();
-        let said = String::from_utf8(server.wait_with_output().unwrap().stderr).unwrap();
-        assert!(ready.is_ok(), "{said}");
-        said
+        let mut command = klamm();
+        command.current_dir(self.root.path()).args(["serve", "--listen", "127.0.0.1:0"]).args(arguments);
+        Serving::of(&mut command).stop_with(Signal::SIGKILL).err
     }
 
     /// The records of each partition of `t`, read in a run of its own.

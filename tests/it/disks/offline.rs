@@ -1,12 +1,9 @@
 //! Commands name a partition whose log is offline, and do not wait for it as for an election.
 
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::symlink;
-use std::process::Stdio;
 
 use super::Disks;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Process, Said, Serving, klamm, run, run_with_input};
 
 const OFFLINE: &str = "its log directory on broker 1 is offline or missing";
 
@@ -20,9 +17,7 @@ async fn without_second_disk() -> (Serving, String, String) {
 }
 
 fn produce(arguments: &[&str]) -> Said {
-    let input = tempfile::NamedTempFile::new().unwrap();
-    fs::write(&input, "x\n").unwrap();
-    run(klamm().args(["produce", "t"]).args(arguments).stdin(File::open(&input).unwrap()))
+    run_with_input(klamm().args(["produce", "t"]).args(arguments), "x\n")
 }
 
 #[tokio::test]
@@ -35,18 +30,9 @@ async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
         assert!(said.contains(&format!("t-{absent}: {OFFLINE}")), "{said}");
     }
 
-    let mut follower = klamm()
-        .args(["consume", "t", "-b", server.address()])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let (mut record, mut warning) = (String::new(), String::new());
-    BufReader::new(follower.stdout.as_mut().unwrap()).read_line(&mut record).unwrap();
-    BufReader::new(follower.stderr.as_mut().unwrap()).read_line(&mut warning).unwrap();
-    follower.kill().unwrap();
-    follower.wait().unwrap();
-    assert_eq!(record.trim(), here);
+    let follower = Process::start(klamm().args(["consume", "t", "-b", server.address()]));
+    assert_eq!(follower.line(), here);
+    let warning = follower.log_line();
     assert!(warning.contains(OFFLINE) && warning.contains("; retrying"), "{warning}");
 }
 

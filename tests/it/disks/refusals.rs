@@ -6,7 +6,7 @@ use std::fs;
 use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 
 use super::{CLEAN_MARK, Disks, METADATA, connect, write};
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 const METADATA_SEGMENT: &str = "a/__cluster_metadata-0/00000000000000000000.log";
 

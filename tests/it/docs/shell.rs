@@ -13,6 +13,8 @@ use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
+use crate::support::KLAMM;
+
 /// Printed after each command, followed by its exit status.
 const STATUS_MARKER: &str = "@@ exit status ";
 
@@ -29,7 +31,7 @@ impl Shell {
     /// Commands without `-b` connect to `bootstrap` instead of the default port.
     pub fn start(bootstrap: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let binaries = Path::new(env!("CARGO_BIN_EXE_klamm")).parent().unwrap();
+        let binaries = Path::new(KLAMM).parent().unwrap();
         let mut bash = Command::new("bash")
             .args(["-o", "pipefail"])
             .current_dir(directory.path())

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Desk, batch, marker, segment};
-use crate::serving::{Serving, run};
+use crate::support::{Serving, run};
 
 #[test]
 fn segments_that_are_not_named_are_not_missing() {

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use super::{Desk, of_kafka};
-use crate::serving::{Serving, run};
+use crate::support::{KLAMM, Serving, run};
 
 /// The names at the `|` in `line`; `None` if the shell completes something else there.
 fn names(desk: &Desk, line: &str) -> Option<String> {
@@ -78,7 +78,7 @@ fn bash_gets_odd_group_names_quoted() {
     let script = r#"source <("$0" completions bash); COMP_WORDS=("$0" groups lag --timeout 90s -b @prod ""); COMP_CWORD=7
         _klamm "$0" "" @prod; printf '%s\n' "${COMPREPLY[@]}""#;
     let mut bash = Command::new("bash");
-    bash.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path(""));
+    bash.args(["-c", script, KLAMM]).current_dir(desk.path(""));
     assert_eq!(run(bash.env("XDG_CONFIG_HOME", desk.path(""))).well(), "a\\ b\na\\$\\(touch\\ x\\)\n");
     assert!(!desk.path("x").exists());
 }

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use super::{Desk, copy, of_kafka, segment};
-use crate::serving::{Said, run};
+use crate::support::{KLAMM, Said, run};
 
 impl Desk {
     /// Creates the topic `t`, in which each `produce` starts a segment.
@@ -228,7 +228,7 @@ fn compaction_replaces_no_committed_record_by_one_whose_abort_is_not_indexed() {
     let script = r#"(echo a0:aborted; until "$0" consume t -e --uncommitted -d d | grep -q aborted; do :; done
         echo no key) | "$0" produce t -K : -p 0 --transactional-id x -d d"#;
     let mut shell = std::process::Command::new("bash");
-    run(shell.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path(""))).failed(1);
+    run(shell.args(["-c", script, KLAMM]).current_dir(desk.path(""))).failed(1);
     desk.produce("0", "b", 1);
     for entry in fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path()) {
         if entry.extension().is_some_and(|extension| extension == "txnindex") {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Desk, of_kafka};
-use crate::serving::Serving;
+use crate::support::Serving;
 
 #[test]
 fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {

@@ -23,7 +23,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, run};
+use crate::support::{Said, klamm, run};
 
 /// The options of the manual's pipeline that restores a topic from its segments.
 const RESTORE: [&str; 3] = ["--print-data-log", "--skip-record-metadata", "--json"];

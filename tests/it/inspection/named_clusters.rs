@@ -4,7 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use super::Desk;
-use crate::serving::{Said, Serving, run};
+use crate::support::{Said, Serving, run};
 
 fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> Said {
     let mut command = desk.command(line);

@@ -1,12 +1,11 @@
 //! What the commands make of their arguments: files of any name, pipes, `-d`, and a terminal as stdout.
 
 use std::fs::{self, File};
-use std::io::{Read as _, Write as _};
+use std::io::Read as _;
 use std::os::unix::net::UnixListener;
-use std::process::Stdio;
 
 use super::{Desk, RESTORE, batch, segment, values};
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run, run_with_input};
 
 fn log() -> Vec<u8> {
     [batch(5_000_000_000, None, &["a"]), batch(5_000_000_001, None, &["b"])].concat()
@@ -53,14 +52,8 @@ fn standard_input_and_pipes_are_read() {
     for name in ["-", "/dev/stdin"] {
         for (input, code, lines) in [(log(), 0, 2), (Vec::new(), 1, 0)] {
             let mut command = desk.command(&["dump-segment", name]);
-            command.args(RESTORE).env("TMPDIR", desk.path("")).stdin(Stdio::piped()).stdout(Stdio::piped());
-            let mut child = command.stderr(Stdio::null()).spawn().unwrap();
-            child.stdin.take().unwrap().write_all(&input).unwrap();
-            let ended = child.wait_with_output().unwrap();
-            assert_eq!(
-                (ended.status.code(), String::from_utf8(ended.stdout).unwrap().lines().count()),
-                (Some(code), lines)
-            );
+            let ended = run_with_input(command.args(RESTORE).env("TMPDIR", desk.path("")), input);
+            assert_eq!((ended.code, ended.out.lines().count()), (Some(code), lines));
         }
     }
     assert_eq!(fs::read_dir(desk.path("")).unwrap().count(), 0, "no copy is left");

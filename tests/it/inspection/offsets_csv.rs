@@ -3,7 +3,7 @@
 use klamm_cli_admin::groups::read_offsets;
 
 use super::Desk;
-use crate::serving::Serving;
+use crate::support::Serving;
 
 /// Groups, and their cells.
 const NAMES: [(&str, &str); 18] = [

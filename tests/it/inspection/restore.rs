@@ -1,6 +1,7 @@
 //! The dump that `produce --json` takes has every intact, committed record once, and no other.
 
 use super::{Desk, batch, marker, segment, values};
+use crate::support::Said;
 
 fn flipped(mut batch: Vec<u8>) -> Vec<u8> {
     *batch.last_mut().unwrap() ^= 1;
@@ -97,7 +98,7 @@ fn a_corrupt_batch_that_is_no_marker_costs_no_transaction_around_it() {
 fn kafkas_transactions_are_restored_as_a_consumer_reads_them() {
     let desk = Desk::new();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean");
-    let offsets = |said: crate::serving::Said| {
+    let offsets = |said: Said| {
         let mut offsets: Vec<_> =
             said.json().iter().map(|it| (it["partition"].as_i64(), it["offset"].as_i64())).collect();
         offsets.sort_unstable();

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 
 use super::{Desk, batch, copy, marker, of_kafka, segment};
-use crate::serving::{Said, Serving, run};
+use crate::support::{Said, Serving, run};
 
 /// Ten records from `first` on, whose values are their offsets.
 fn ten(first: i64) -> Vec<u8> {

@@ -1,10 +1,9 @@
 //! Open and numerous transactions, as the readers of a directory see them.
 
 use std::fs;
-use std::io::{BufRead as _, BufReader};
-use std::process::Stdio;
 
 use super::{Desk, batch, marker, segment};
+use crate::support::{KLAMM, Process, run};
 
 /// A committed record, a transaction that stays open, and a later record.
 fn with_open_transaction() -> Desk {
@@ -39,12 +38,8 @@ fn readers_say_that_an_open_transaction_hides_records() {
 #[test]
 fn a_following_reader_says_so_too() {
     let desk = with_open_transaction();
-    let mut command = desk.command(&["consume", "t", "-d", "d"]);
-    let mut reader = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let warning = BufReader::new(reader.stderr.take().unwrap()).lines().next();
-    reader.kill().unwrap();
-    reader.wait().unwrap();
-    assert!(warning.unwrap().unwrap().contains("an open transaction hides the records from offset 2 on"));
+    let warning = Process::start(&mut desk.command(&["consume", "t", "-d", "d"])).log_line();
+    assert!(warning.contains("an open transaction hides the records from offset 2 on"));
 }
 
 #[test]
@@ -57,9 +52,7 @@ fn a_log_of_many_small_transactions_is_read_a_few_times_at_most() {
     // A process's counters include those of the children that it has waited for.
     let script = r#""$0" consume t -e -d d > records && cat /proc/$$/io"#;
     let mut shell = std::process::Command::new("bash");
-    let counters = crate::serving::run(
-        shell.args(["-c", script, env!("CARGO_BIN_EXE_klamm")]).current_dir(desk.path("")),
-    );
+    let counters = run(shell.args(["-c", script, KLAMM]).current_dir(desk.path("")));
     assert_eq!(fs::read_to_string(desk.path("records")).unwrap().lines().count(), 15_000);
     let read: usize =
         counters.well().lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap();

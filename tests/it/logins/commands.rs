@@ -1,10 +1,8 @@
 //! `klamm users`, and klamm's commands at a listener that asks for a login.
 
 use std::io::Write as _;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
 
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run, run_with_input};
 
 /// A broker with a listener for friends and one with SCRAM; where the second one is.
 fn start() -> (Serving, String) {
@@ -20,14 +18,7 @@ fn start() -> (Serving, String) {
 
 /// Runs a command with this on its standard input.
 fn fed(broker: &Serving, arguments: &[&str], input: &str) -> Said {
-    let mut command = klamm();
-    command.args(arguments).args(["-b", broker.address()]);
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-    let ended = child.wait_with_output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    Said { code: ended.status.code(), out: text(ended.stdout), err: text(ended.stderr) }
+    run_with_input(klamm().args(arguments).args(["-b", broker.address()]), input)
 }
 
 #[test]
@@ -55,9 +46,10 @@ fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
         run(command.args(["topics", "list", "-b", &guarded, "--command-config"]).arg(properties.path()))
     };
     assert_eq!(list("open sesame").well(), "t\n");
-    let begun = Instant::now();
+
     let said = list("open barley").failed(1);
-    assert!(begun.elapsed() < Duration::from_secs(4), "a wrong password is tried once");
+    broker.wait_for_log("authentication failed");
+    assert_eq!(broker.log().matches("authentication failed").count(), 1, "a wrong password is tried once");
     assert!(
         said.contains("authentication failed at unix:") && said.contains("SASL_AUTHENTICATION_FAILED"),
         "{said}"

@@ -50,14 +50,13 @@ async fn brokers_and_controllers_log_in_to_each_other() {
 
     let stranger = add(&mut nodes, 4, "broker", "guessed-secret");
     nodes.nodes[stranger].stop_soon();
-    let (status, said) = nodes.fails(stranger);
-    assert!(!status.success());
+    let said = nodes.fails(stranger).err;
     assert!(said.contains("authentication failed at") && said.contains("as node by PLAIN"), "{said}");
 
     let kerberos = add(&mut nodes, 5, "broker", "nodes-secret");
     nodes.set(kerberos, "sasl.mechanism.inter.broker.protocol", "GSSAPI");
-    let (status, said) = nodes.fails(kerberos);
-    assert!(!status.success() && said.contains("set sasl.mechanism.inter.broker.protocol"), "{said}");
+    let said = nodes.fails(kerberos).err;
+    assert!(said.contains("set sasl.mechanism.inter.broker.protocol"), "{said}");
     for place in 0..nodes.nodes.len() {
         assert!(!nodes.log(place).contains("-secret"), "{}", nodes.log(place));
     }

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{Said, klamm, run};
-use crate::tls::own::{Server, files};
+use crate::support::{Said, Serving, klamm, run};
+use crate::tls::own::files;
 
 /// Runs a command with a file of client properties.
 fn by(file: &Path, arguments: &[&str]) -> Said {
@@ -19,8 +19,7 @@ fn a_user_is_made_once_and_the_files_log_in() {
     let secret = folder.path().join("secret");
     fs::write(&secret, "of \"bert\", \u{e4}\n").unwrap();
     let bert = format!("bert=file:{}", secret.display());
-    let first =
-        Server::start_by(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
+    let first = Serving::at(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
     let made = files(&dir).unwrap();
     assert_eq!(made["client.properties"].1, 0o600);
     for file in
@@ -29,7 +28,7 @@ fn a_user_is_made_once_and_the_files_log_in() {
         by(&dir.join(file), &["topics", "create", &format!("t.{file}")]).well();
     }
     assert!(made["librdkafka.properties"].0.contains("sasl.username=anna\n"));
-    let address = first.address.clone();
+    let address = first.address().to_owned();
     let password =
         made["librdkafka.properties"].0.lines().find_map(|line| line.strip_prefix("sasl.password="));
     let password = password.unwrap().to_owned();
@@ -54,18 +53,18 @@ fn a_user_is_made_once_and_the_files_log_in() {
     assert!(said.contains("TLS and credentials") && !said.contains(&password), "{said}");
 
     // The same line again changes nothing; nor does it need the first password any more.
-    let second = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    let second = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
     assert_eq!(files(&dir).unwrap(), made);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
     // Somebody else's change stays, and is said.
     fs::write(&carl, "changed").unwrap();
     by(&admin, &["users", "passwd", "bert", "--password-file", carl.to_str().unwrap()]).well();
     second.stop();
-    let third = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    let third = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).failed(1);
     assert!(third.stop().contains("user bert has a different password than"));
     // Who gives a password means it.
-    let fourth = Server::start_by(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
+    let fourth = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
     fourth.stop();
 }
@@ -75,7 +74,7 @@ fn without_tls_there_is_a_login_all_the_same() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
     let socket = format!("unix:{}", folder.path().join("socket").display());
-    let broker = Server::start_by(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
+    let broker = Serving::at(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
     let file = dir.join("client.properties");
     by(&file, &["topics", "create", "t"]).well();
     assert_eq!(by(&file, &["topics", "list", "-b", &socket]).well(), "t\n");
@@ -85,12 +84,12 @@ fn without_tls_there_is_a_login_all_the_same() {
     assert!(said.contains("has no TLS") && said.contains("these files configure them"), "{said}");
     // What does not work is not recommended.
     let arguments = ["--listen", &socket, "--user", "anna"];
-    let broker = Server::start_by(&dir, &arguments);
+    let broker = Serving::at(&dir, &arguments);
     let changed = folder.path().join("changed");
     fs::write(&changed, "changed").unwrap();
     by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).well();
     broker.stop();
-    let said = Server::start_by(&dir, &arguments).stop();
+    let said = Serving::at(&dir, &arguments).stop();
     assert!(said.contains("a different password") && !said.contains("these files configure them"), "{said}");
 }
 
@@ -121,8 +120,7 @@ fn three_nodes_with_one_line_each_log_in_to_each_other() {
         assert!(!nodes.log(place).contains("a different password"), "{}", nodes.log(place));
     }
     let alone = nodes.add(4, &["--user", "anna"]);
-    let (status, said) = nodes.fails(alone);
-    assert_eq!(status.code(), Some(2));
+    let said = nodes.fails(alone).failed(2);
     assert!(said.contains("needs '--tls=DIR'"), "{said}");
 }
 

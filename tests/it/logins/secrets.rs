@@ -9,8 +9,7 @@ use klamm_security::Secret;
 
 use crate::harness::now_ms;
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
-use crate::tls::own::Server;
+use crate::support::{Serving, klamm, run};
 
 const FLAGS: [&str; 5] = ["--listen", "127.0.0.1:0", "--tls", "--user", "anna"];
 
@@ -47,9 +46,9 @@ fn directories_with_the_same_authority_have_different_passwords() {
         if is_earlier {
             write_earlier_authority(first);
         }
-        Server::start_by(first, &FLAGS).stop();
+        Serving::at(first, &FLAGS).stop();
         fs::copy(first.join("authority.pem"), second.join("authority.pem")).unwrap();
-        Server::start_by(second, &FLAGS).stop();
+        Serving::at(second, &FLAGS).stop();
         assert_ne!(password_in(first), password_in(second));
         assert_ne!(password_in(first), derived_from_authority(first, "anna"));
         let mode = fs::metadata(first.join("cluster.secret")).map(|it| it.permissions().mode() & 0o777);
@@ -66,7 +65,7 @@ fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
     let password = derived_from_authority(dir, "anna");
     fs::write(file.path(), &password).unwrap();
     run(klamm().args(["users", "add", "anna", "-d"]).arg(dir).arg("--password-file").arg(file.path())).well();
-    let server = Server::start_by(dir, &FLAGS);
+    let server = Serving::at(dir, &FLAGS);
     assert!(password_in(dir) == password && logs_in(dir, "anna", &password));
     assert!(server.stop().contains("the password of user anna is derived from authority.pem"));
 }
@@ -82,7 +81,7 @@ fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
 
     (0..3).for_each(|node| nodes.kill(node));
     fs::write(tls.join("cluster.secret"), "short\n").unwrap();
-    assert!(nodes.fails(0).1.contains("fewer than 32 characters"));
+    assert!(nodes.fails(0).err.contains("fewer than 32 characters"));
     fs::write(tls.join("cluster.secret"), "0123456789".repeat(4)).unwrap();
     nodes.start_all();
     let file = tls.join("client.properties").display().to_string();
@@ -94,19 +93,19 @@ fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
 #[test]
 fn a_node_that_has_the_authority_without_its_secret_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    Server::start_by(folder.path(), &FLAGS).stop();
+    Serving::at(folder.path(), &FLAGS).stop();
     fs::remove_file(folder.path().join("cluster.secret")).unwrap();
     let mut nodes = Nodes::none();
     let node = nodes.add(1, &[&format!("--tls={}", folder.path().display()), "--user", "anna"]);
-    let (status, said) = nodes.fails(node);
-    assert!(!status.success() && said.contains("cluster.secret is missing"), "{said}");
+    let said = nodes.fails(node).err;
+    assert!(said.contains("cluster.secret is missing"), "{said}");
 }
 
 #[test]
 fn users_add_and_passwd_write_client_files_that_log_in() {
     let folder = tempfile::tempdir().unwrap();
     let [dir, berts] = ["data", "bert"].map(|name| folder.path().join(name));
-    let server = Server::start_by(&dir, &FLAGS);
+    let server = Serving::at(&dir, &FLAGS);
     let as_anna = |arguments: &[&str], files: &Path| {
         run(klamm()
             .arg("users")
@@ -139,6 +138,6 @@ fn users_add_and_passwd_write_client_files_that_log_in() {
     let second = password_in(&dir);
     assert!(!logs_in(&dir, "anna", &first) && logs_in(&dir, "anna", &second));
     server.stop();
-    assert!(!Server::start_by(&dir, &FLAGS).stop().contains("different password"));
+    assert!(!Serving::at(&dir, &FLAGS).stop().contains("different password"));
     assert_eq!(password_in(&dir), second);
 }

@@ -26,6 +26,7 @@ use klamm_types::Clock as _;
 use super::door::{Door, plain};
 use super::{by, token};
 use crate::harness::name_of;
+use crate::support::eventually;
 
 const KEY: (&str, &str) = ("delegation.token.secret.key", "open-sesame");
 const AT_ONCE: (&str, &str) = ("connection.failed.authentication.delay.ms", "0");
@@ -113,9 +114,7 @@ async fn a_login_ends_with_its_token_and_an_expired_one_is_removed() {
     let refused = anna.call(&renewal).await.unwrap();
     assert_eq!(name_of(refused.error_code), "DELEGATION_TOKEN_EXPIRED");
     door.clock.advance(HOUR / 2);
-    while !seen(&anna, None).await.is_empty() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the tokens are gone", async || seen(&anna, None).await.is_empty()).await;
     assert_eq!(name_of(anna.call(&renewal).await.unwrap().error_code), "DELEGATION_TOKEN_NOT_FOUND");
 }
 

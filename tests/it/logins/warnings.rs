@@ -3,13 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use crate::serving::{Said, klamm, run};
-use crate::tls::own::Server;
+use crate::support::{Said, Serving, klamm, run};
 
 const LISTEN: &str = "--listen 127.0.0.1:0";
 
-fn start(dir: &Path, flags: &str) -> Server {
-    Server::start_by(dir, &flags.split_whitespace().collect::<Vec<_>>())
+fn start(dir: &Path, flags: &str) -> Serving {
+    Serving::at(dir, &flags.split_whitespace().collect::<Vec<_>>())
 }
 
 fn log_of(flags: &str) -> String {

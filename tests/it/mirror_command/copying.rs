@@ -1,6 +1,7 @@
 //! What a mirror copies, once and while it follows.
 
 use super::*;
+use crate::support::{Serving, eventually_blocking};
 
 #[test]
 fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_producers() {
@@ -34,7 +35,7 @@ fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_produc
 fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a b");
-    let following = Following::start(&source, &target);
+    let mut following = follow(&source, &target);
     produce(&source, "t", "c");
     produce(&source, "new", "x");
     ask(&source, "topics alter t -p 2").well();
@@ -42,20 +43,20 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
     ask(&source, "configs set topic:t retention.ms=-1").well();
     ask(&source, "groups reset g t:0 --to 3 --execute").well();
     ask(&source, "offsets trim t:0=1 --execute").well();
-    eventually("the records follow", || {
+    eventually_blocking("the records follow", || {
         ["t -p 0", "t -p 1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
     });
-    eventually("the group follows", || committed(&target, "g") == "t-0=3");
+    eventually_blocking("the group follows", || committed(&target, "g") == "t-0=3");
     assert!(ask(&target, "configs get topic:t").well().contains("retention.ms"));
     ask(&source, "topics delete new --execute").well();
     ask(&source, "configs unset topic:t retention.ms").well();
-    eventually("the setting is unset", || {
+    eventually_blocking("the setting is unset", || {
         !ask(&target, "configs get topic:t").well().contains("retention.ms")
     });
-    let said = following.stop(Signal::SIGTERM);
+    let said = following.stop_with(Signal::SIGTERM);
     assert!(said.code == Some(0) && said.err.contains("topic new is no longer in the source"), "{said:?}");
     assert_eq!(records(&target, "new"), "0=x");
-    assert_eq!(Following::start(&source, &target).stop(Signal::SIGINT).code, Some(130));
+    assert_eq!(follow(&source, &target).stop_with(Signal::SIGINT).code, Some(130));
 }
 
 #[test]
@@ -64,16 +65,14 @@ fn a_mirror_continues_after_either_broker_has_been_killed() {
     let start = |dir, address: &str| Serving::configured(dir, &["--listen", address]);
     let mut brokers = addresses.each_ref().map(|address| start(tempfile::tempdir().unwrap(), address));
     produce(&brokers[0], "t", "a");
-    let following = Following::start(&brokers[0], &brokers[1]);
+    let mut following = follow(&brokers[0], &brokers[1]);
     for (at, expected) in [(0, "0=a 1=b"), (1, "0=a 1=b 2=b")] {
-        send_signal(brokers[at].pid(), Signal::SIGKILL);
-        nix::sys::wait::waitpid(nix::unistd::Pid::from_raw(brokers[at].pid().try_into().unwrap()), None)
-            .unwrap();
+        brokers[at].stop_with(Signal::SIGKILL);
         brokers[at] = start(copy_of(&brokers[at]), &addresses[at]);
         produce(&brokers[0], "t", "b");
-        eventually(expected, || records(&brokers[1], "t") == expected);
+        eventually_blocking(expected, || records(&brokers[1], "t") == expected);
     }
-    following.stop(Signal::SIGTERM).well();
+    following.stop_with(Signal::SIGTERM).well();
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Promotions, and failing back.
 
 use super::*;
+use crate::support::{Process, eventually_blocking, klamm, run};
 
 #[test]
 fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a b c");
-    Following::start(&source, &target).stop(Signal::SIGKILL);
+    follow(&source, &target).stop_with(Signal::SIGKILL);
     produce(&source, "t", "d");
     ask(&source, "groups reset g t --to 4 --execute").well();
     assert_eq!(mirror(&source, &target, "promote --json").json()[0]["lag"], 1);
@@ -20,8 +21,8 @@ fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
 
     produce(&source, "u", "a");
     let mut command = mirror_command(&source, &target, "run u --interval 200ms");
-    let following = Following(command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
-    eventually("u is copied", || records(&target, "u") == "0=a");
+    let mut following = Process::start(&mut command);
+    eventually_blocking("u is copied", || records(&target, "u") == "0=a");
     mirror(&source, &target, "promote u --execute").well();
     produce(&source, "u", "late");
     let said = following.wait();
@@ -33,14 +34,13 @@ fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
 fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a");
-    let mut open = producer(&source, "t --transactional-id x", "open\n");
-    eventually("the transaction is open", || records(&source, "t --uncommitted") == "0=a 1=open");
+    let open = producer(&source, "t --transactional-id x", "open\n");
+    eventually_blocking("the transaction is open", || records(&source, "t --uncommitted") == "0=a 1=open");
     mirror(&source, &target, "run --once").well();
     let complaint = mirror(&source, &target, "promote --wait 0s --execute").failed(4);
     assert!(complaint.contains("open transaction in t-0 from offset 1"), "{complaint}");
     try_produce(&target, "t", "no").unwrap_err();
-    open.kill().unwrap();
-    open.wait().unwrap();
+    drop(open);
     drop(source);
 
     let promoted = &ask(&target, "mirror promote --force --execute --json").json()[0];
@@ -116,13 +116,13 @@ fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
 fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_aborted_it() {
     let (main, standby) = (broker(), broker());
     produce(&main, "t", "a");
-    let open = producer(&main, "t --transactional-id x", "open\n");
-    eventually("the transaction is open", || records(&main, "t --uncommitted") == "0=a 1=open");
+    let mut open = producer(&main, "t --transactional-id x", "open\n");
+    eventually_blocking("the transaction is open", || records(&main, "t --uncommitted") == "0=a 1=open");
     produce(&main, "t", "copied");
     mirror(&main, &standby, "run --once").well();
     ask(&standby, "mirror promote --force --execute").well();
-    assert!(open.wait_with_output().unwrap().status.success());
-    eventually("it is committed", || records(&main, "t") == "0=a 1=open 2=copied");
+    open.finish().well();
+    eventually_blocking("it is committed", || records(&main, "t") == "0=a 1=open 2=copied");
 
     let folder = tempfile::tempdir().unwrap();
     mirror(

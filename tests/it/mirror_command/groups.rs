@@ -4,6 +4,7 @@ use klamm_client::{Bootstrap, ClientOptions, Cluster, Group};
 use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
 
 use super::*;
+use crate::support::{Process, Serving, eventually_blocking, klamm};
 
 /// A member joins streams group `app` and leaves it.
 async fn visit_streams_group(broker: &Serving) {
@@ -51,14 +52,16 @@ fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
     produce(&target, "own", "x");
     let mut consumer = klamm();
     consumer.args(["consume", "own", "-g", "g", "-b", target.address()]);
-    let member = Following(consumer.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap());
-    eventually("the member has joined", || ask(&target, "groups members g --json").out.contains("own"));
+    let mut member = Process::start(&mut consumer);
+    eventually_blocking("the member has joined", || {
+        ask(&target, "groups members g --json").out.contains("own")
+    });
     for line in ["promote", "promote --execute"] {
         let complaint = mirror(&source, &target, line).failed(1);
         assert!(complaint.contains("group g has members in the target"), "{complaint}");
     }
     try_produce(&target, "t", "no").unwrap_err();
-    member.stop(Signal::SIGTERM);
+    member.stop_with(Signal::SIGTERM);
     mirror(&source, &target, "promote --execute").well();
     assert!(committed(&target, "g").contains("t-0=1"));
 }

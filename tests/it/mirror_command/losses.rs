@@ -1,6 +1,7 @@
 //! Sources that have lost records: by retention, by compaction and in an unclean election.
 
 use super::*;
+use crate::support::{Serving, eventually_blocking};
 
 #[test]
 fn records_that_were_deleted_before_they_were_copied_are_a_gap() {
@@ -56,7 +57,7 @@ fn a_compacted_partition_whose_tombstones_were_missed_is_copied_again() {
     mirror(&source, &target, "run --once").well();
     produce(&source, "t -K : -Z", "deleted:");
     let keys = |broker| ask(broker, "consume t -e -f %k\\n").well();
-    eventually("the tombstone is removed", || {
+    eventually_blocking("the tombstone is removed", || {
         produce(&source, "t -K :", "filler:x");
         !keys(&source).contains("deleted")
     });

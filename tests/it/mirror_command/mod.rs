@@ -6,16 +6,12 @@ mod groups;
 mod losses;
 mod mistakes;
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::serving::{Said, Serving, klamm, run, send_signal};
-
-const PATIENCE: Duration = Duration::from_secs(60);
+use crate::support::{Process, Said, Serving, klamm, run};
 
 fn broker() -> Serving {
     Serving::start(&["--set", "group.initial.rebalance.delay.ms=0", "--set", "log.cleaner.backoff.ms=50"])
@@ -37,19 +33,16 @@ fn mirror(source: &Serving, target: &Serving, line: &str) -> Said {
 }
 
 /// A `klamm produce` that has been given `input`, and waits for more.
-fn producer(broker: &Serving, line: &str, input: &str) -> Child {
+fn producer(broker: &Serving, line: &str, input: &str) -> Process {
     let mut command = klamm();
     command.arg("produce").args(line.split(' ')).args(["-b", broker.address()]);
-    let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.as_mut().unwrap().write_all(input.as_bytes()).unwrap();
-    child
+    Process::with_input(&mut command, input)
 }
 
 /// Sends each word as a record. The error is the command's message.
 fn try_produce(broker: &Serving, line: &str, words: &str) -> Result<(), String> {
-    let ended =
-        producer(broker, line, &format!("{}\n", words.replace(' ', "\n"))).wait_with_output().unwrap();
-    if ended.status.success() { Ok(()) } else { Err(String::from_utf8(ended.stderr).unwrap()) }
+    let ended = producer(broker, line, &format!("{}\n", words.replace(' ', "\n"))).finish();
+    if ended.code == Some(0) { Ok(()) } else { Err(ended.err) }
 }
 
 #[track_caller]
@@ -71,47 +64,12 @@ fn committed(broker: &Serving, group: &str) -> String {
     rows.map(row).collect::<Vec<_>>().join(" ")
 }
 
-#[track_caller]
-fn eventually(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !holds() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-}
-
-/// A `klamm mirror run` that follows its source; killed when it is dropped.
-struct Following(Child);
-
-impl Following {
-    /// Returns when the first round has been committed.
-    fn start(source: &Serving, target: &Serving) -> Self {
-        let mut command = mirror_command(source, target, "run --interval 200ms");
-        let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut line = String::new();
-        BufReader::with_capacity(1, child.stderr.as_mut().unwrap()).read_line(&mut line).unwrap();
-        assert!(line.starts_with("caught up"), "{line}");
-        Self(child)
-    }
-
-    fn stop(self, signal: Signal) -> Said {
-        send_signal(self.0.id(), signal);
-        self.wait()
-    }
-
-    fn wait(mut self) -> Said {
-        let (mut out, mut err) = (String::new(), String::new());
-        self.0.stderr.take().unwrap().read_to_string(&mut err).unwrap();
-        self.0.stdout.take().unwrap().read_to_string(&mut out).unwrap();
-        Said { code: self.0.wait().unwrap().code(), out, err }
-    }
-}
-
-impl Drop for Following {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+/// A `klamm mirror run` that follows its source, once its first round has been committed.
+fn follow(source: &Serving, target: &Serving) -> Process {
+    let mirror = Process::start(&mut mirror_command(source, target, "run --interval 200ms"));
+    let line = mirror.log_line();
+    assert!(line.starts_with("caught up"), "{line}");
+    mirror
 }
 
 /// The log directory of a broker that is idle or dead, as a crash would leave it.

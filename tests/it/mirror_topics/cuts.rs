@@ -8,7 +8,8 @@ use nix::sys::signal::Signal;
 use super::{Copy, ID, TOPIC, consumed, leader_of, stop_and_compare, stored};
 use crate::harness::TestBroker;
 use crate::moves::move_to;
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::eventually;
 
 #[tokio::test]
 async fn a_replica_that_was_down_applies_the_cuts_that_it_missed_and_no_replica_repeats_one() {
@@ -83,7 +84,7 @@ async fn an_ordinary_topic_fails_back_and_is_promoted_again() {
     nodes.done(&["produce", TOPIC], "never copied\n");
     let west = MirrorSource { cluster_id: "west".to_owned(), ..copy.topic.source.clone() };
     copy.mirrors.demote((TOPIC, ID), MirrorState::Mirror, &west).await.unwrap();
-    assert!(!nodes.klamm(&["produce", TOPIC], "refused\n").status.success());
+    assert!(nodes.klamm(&["produce", TOPIC], "refused\n").code != Some(0));
     assert_eq!(consumed(&nodes), "0:a 1:b 2:never copied ");
     copy.mirrors.cut(&copy.partition(), ID, Offset(2)).await.unwrap();
     copy.write(2, &[stored(2, 30, &["c"])]).await;

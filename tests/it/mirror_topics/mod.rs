@@ -8,7 +8,6 @@ mod writes;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use bytes::Bytes;
 use klamm_client::mirror::{MirrorLog, MirrorSource, MirrorState, MirrorWrite, Mirrors, NewMirrorTopic};
@@ -17,7 +16,8 @@ use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
 
 use crate::harness::{TestBroker, now_ms};
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::{eventually, klamm, run};
 
 const ID: Uuid = Uuid([7; 16]);
 const TOPIC: &str = "copy";
@@ -130,10 +130,9 @@ fn segments(dir: &Path) -> Vec<u8> {
 }
 
 fn assert_verified(dir: &Path) {
-    let output = Command::new(env!("CARGO_BIN_EXE_klamm")).arg("verify").arg(dir).output().unwrap();
-    let findings = String::from_utf8_lossy(&output.stdout);
+    let findings = run(klamm().arg("verify").arg(dir)).well();
     let is_of_the_copy = |line: &str| line.contains("copy-0") && !line.contains("-delete");
-    assert!(output.status.success() && !findings.lines().any(is_of_the_copy), "{findings}");
+    assert!(!findings.lines().any(is_of_the_copy), "{findings}");
 }
 
 /// Stops the nodes, checks their directories, and returns the bytes that all replicas have.

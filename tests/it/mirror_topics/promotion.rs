@@ -11,7 +11,8 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::{Copy, ID, TOPIC, consumed, leader_of, producer, stop_and_compare, stored_by};
 use crate::harness::{idempotent, now_ms, produce_request};
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::eventually;
 
 async fn new_producer_id(nodes: &Nodes, index: usize) -> i64 {
     let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
@@ -111,7 +112,7 @@ async fn an_interrupted_promotion_is_completed_and_lists_the_transactions_that_i
     nodes.all_in_sync(TOPIC, 3).await;
     assert_eq!(copy.try_write(4, &[], None).await.unwrap_err().code(), Some(ErrorCode::PolicyViolation));
     let refused = nodes.klamm(&["produce", TOPIC], "early\n");
-    assert!(String::from_utf8_lossy(&refused.stderr).contains("is being promoted"), "{refused:?}");
+    assert!(refused.err.contains("is being promoted"), "{refused:?}");
 
     let promoted = copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
     assert_eq!((promoted.topic.state, &promoted.aborted[..]), (MirrorState::Promoted, &open[..]));

@@ -107,8 +107,8 @@ async fn a_copy_refuses_changes_by_others_and_excludes_kafka_nodes() {
     ];
     for command in commands {
         let output = nodes.klamm(command, if command[0] == "produce" { "x\n" } else { "" });
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success() && said.contains("POLICY_VIOLATION"), "{command:?}: {said}");
+        let said = output.err;
+        assert!(output.code != Some(0) && said.contains("POLICY_VIOLATION"), "{command:?}: {said}");
     }
     // The refused transaction has ended, without a marker in the copy.
     assert_eq!(nodes.create(0, "ordinary", 1, 3).await, 0);

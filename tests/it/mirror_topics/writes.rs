@@ -13,8 +13,9 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Copy, ID, TOPIC, address_of, assert_verified, consumed, leader_of, stop_and_compare, stored};
 use crate::harness::TestBroker;
-use crate::quorum_nodes::nodes::{Nodes, eventually};
+use crate::quorum_nodes::nodes::Nodes;
 use crate::random::Random;
+use crate::support::eventually;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_copiers_and_killed_leaders_leave_the_bytes_and_epochs_of_the_source_on_every_replica() {

@@ -7,14 +7,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use super::check::Fault;
-
-/// After this, a command counts as hanging. Nothing that passes depends on it.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+use crate::support::PATIENCE;
 
 /// Starts a background command: bash would have it ignore SIGINT, and it must not hold the input of a writer open.
 pub const BACKGROUND: &str = "env --default-signal 3>&- 4>&-";

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 use super::check::Fault;
 use super::damage::SavedFiles;
 use super::segments::{Segment, lacks_marker, segments};
-use super::shell::{BACKGROUND, Output, PATIENCE, Shell};
+use super::shell::{BACKGROUND, Output, Shell};
 use super::state::{Model, Outcome, Settings};
 use super::steps::{Name, Route, SETTINGS, Step};
 use super::writers::Writer;
+use crate::support::PATIENCE;
 
 /// The default of five seconds would make a loaded machine fail commands.
 pub const TIMEOUT: &str = "--timeout 1m";

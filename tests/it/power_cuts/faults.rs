@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_protocol::Str;
 use klamm_protocol::messages::create_topics_request::{
@@ -22,6 +21,7 @@ use super::broker::{connect, exists, start};
 use super::{Count, panic_text, seeds, survivals};
 use crate::harness::{Client, batch, name_of};
 use crate::random::Random;
+use crate::support::PATIENCE;
 
 const PARTITIONS: i32 = 2;
 
@@ -187,7 +187,7 @@ async fn check_restart(disk: &Arc<FaultyDisk>, told: &Acknowledged) -> Result<()
 
 /// Within a minute, without a panic.
 fn guarded(runtime: &Runtime, work: impl Future<Output = Result<(), String>>) -> Result<(), String> {
-    let timed = async { tokio::time::timeout(Duration::from_secs(60), work).await };
+    let timed = async { tokio::time::timeout(PATIENCE, work).await };
     let done = catch_unwind(AssertUnwindSafe(|| runtime.block_on(timed)));
     match done {
         Ok(Ok(done)) => done,

@@ -2,7 +2,7 @@
 
 use super::LogDir;
 use crate::random::Random;
-use crate::serving::Said;
+use crate::support::Said;
 
 /// Options, each of which is given or not.
 const OPTIONS: [&[&str]; 7] = [

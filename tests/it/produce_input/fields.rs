@@ -1,7 +1,7 @@
 //! `--key-field` and `--timestamp-field`.
 
 use super::{LogDir, run_with};
-use crate::serving::{Serving, klamm};
+use crate::support::{Serving, klamm};
 
 const FIELDS: [&str; 4] = ["--key-field", ".user", "--timestamp-field", ".ts"];
 

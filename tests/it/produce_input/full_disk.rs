@@ -2,9 +2,7 @@
 //! takes over.
 
 use std::collections::BTreeSet;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::ops::RangeInclusive;
-use std::process::Stdio;
 use std::sync::Arc;
 
 use klamm_storage::Disk;
@@ -13,7 +11,7 @@ use klamm_test_support::faulty_disk::FaultyDisk;
 
 use crate::harness::TestBroker;
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
+use crate::support::{Process, klamm, run};
 
 fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
     numbers.flat_map(|number| format!("{number}:{:100}\n", "").into_bytes()).collect()
@@ -32,21 +30,16 @@ async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
     let commands = tokio::task::spawn_blocking(move || {
         let mut command = klamm();
         command.args(["produce", "t", "-K", ":", "--report", "-X", "batch.size=20000", "-b", &address]);
-        let mut child =
-            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let (mut stdin, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-        stdin.write_all(&keyed_lines(1..=100)).unwrap();
-        let mut reports = BufReader::new(stdout).lines();
-        assert_eq!(reports.by_ref().take(100).count(), 100);
+        let mut producer = Process::with_input(&mut command, str::from_utf8(&keyed_lines(1..=100)).unwrap());
+        producer.lines(100);
         disk.set_space(space(0));
         // The command may end before it has read everything; the input stays open.
-        let _ = stdin.write_all(&keyed_lines(101..=5_000));
-        let reported = 100 + reports.count();
-        let ended = child.wait_with_output().unwrap();
-        assert_eq!(ended.status.code(), Some(1));
+        producer.write(str::from_utf8(&keyed_lines(101..=5_000)).unwrap());
+        let ended = producer.wait();
+        let reported = 100 + ended.out.lines().count();
         let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).well();
         assert_eq!(keys.lines().count(), reported);
-        (String::from_utf8(ended.stderr).unwrap(), keys.lines().map(|key| key.parse().unwrap()).collect())
+        (ended.failed(1), keys.lines().map(|key| key.parse().unwrap()).collect())
     });
     commands.await.unwrap()
 }

@@ -3,7 +3,7 @@
 use super::{LogDir, suggested};
 use crate::acl_commands::{as_anna, start};
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 #[test]
 fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
@@ -93,8 +93,8 @@ fn a_topic_that_gets_one_replica_by_default_on_three_brokers_is_warned_of() {
     let nodes = Nodes::start_with(&["--set", "default.replication.factor=1"]);
     let said = |arguments: &[&str]| {
         let ended = nodes.klamm(arguments, "a\n");
-        assert!(ended.status.success(), "{ended:?}");
-        String::from_utf8(ended.stderr).unwrap()
+        assert!(ended.code == Some(0), "{ended:?}");
+        ended.err
     };
     nodes.done(&["topics", "create", "all-have-joined", "-r", "3"], "");
     for arguments in [&["produce", "t"][..], &["topics", "create", "u"]] {

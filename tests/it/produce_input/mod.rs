@@ -14,7 +14,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::serving::{Said, klamm, run};
+use crate::support::{Said, klamm, run};
 
 /// Runs a command with `input` on its stdin.
 fn run_with(command: &mut Command, input: &[u8]) -> Said {

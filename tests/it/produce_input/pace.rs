@@ -1,21 +1,13 @@
 //! What slows `produce` down or stops it: `--rate`, quotas, a terminal, and Ctrl-C.
 
 use std::fs::File;
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::process::{Child, Command, Stdio};
+use std::io::Write as _;
 
 use nix::pty::{OpenptyResult, openpty};
 use nix::sys::signal::Signal;
 
 use super::{LogDir, run_with};
-use crate::serving::{Serving, klamm, send_signal};
-
-fn spawn(command: &mut Command, input: &[u8]) -> Child {
-    let mut child =
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    child.stdin.as_mut().unwrap().write_all(input).unwrap();
-    child
-}
+use crate::support::{Process, Serving, klamm};
 
 #[test]
 fn a_rate_spaces_the_records_and_their_timestamps() {
@@ -33,15 +25,11 @@ fn a_rate_spaces_the_records_and_their_timestamps() {
 fn ctrl_c_ends_the_wait_for_a_rate_and_says_how_many_lines_were_written() {
     let dir = LogDir::new();
     let arguments = ["produce", "t", "--rate", "1/h", "--report", "-d"];
-    let mut child = spawn(klamm().args(arguments).arg(dir.0.path()), b"a\nb\nc\n");
-    let mut reports = BufReader::new(child.stdout.take().unwrap()).lines();
-    assert_eq!(reports.next().unwrap().unwrap(), "t\t0\t0");
-    send_signal(child.id(), Signal::SIGINT);
-    let ended = child.wait_with_output().unwrap();
-    let said = String::from_utf8(ended.stderr).unwrap();
+    let mut producer = Process::with_input(klamm().args(arguments).arg(dir.0.path()), "a\nb\nc\n");
+    assert_eq!(producer.line(), "t\t0\t0");
     assert_eq!(
-        (ended.status.code(), &*said),
-        (Some(130), "interrupted: 1 line written, up to line 1 of stdin\n")
+        producer.stop_with(Signal::SIGINT).failed(130),
+        "interrupted: 1 line written, up to line 1 of stdin\n"
     );
     assert_eq!(dir.consume("t", "%v|"), "a|");
 }
@@ -51,13 +39,13 @@ fn on_a_terminal_it_says_that_it_waits() {
     let dir = LogDir::new();
     let OpenptyResult { master, slave } = openpty(None, None).unwrap();
     let mut command = klamm();
-    command.args(["produce", "t", "-d"]).arg(dir.0.path()).stdin(slave).stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    let notice = BufReader::new(child.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    command.args(["produce", "t", "-d"]).arg(dir.0.path()).stdin(slave);
+    let mut producer = Process::start(&mut command);
+    let notice = producer.log_line();
     assert!(notice.contains("waiting for input") && notice.contains("Ctrl-D"), "{notice}");
     let mut keyboard = File::from(master);
     keyboard.write_all(b"typed\n\x04").unwrap();
-    assert!(child.wait().unwrap().success());
+    producer.wait().well();
     assert_eq!(dir.consume("t", "%v|"), "typed|");
 }
 
@@ -84,16 +72,14 @@ fn a_second_ctrl_c_ends_the_wait_for_a_quota() {
     let broker = with_quota("100");
     let input = "a line that fills a batch of its own\n".repeat(500);
     let arguments = ["produce", "t", "-X", "batch.size=5000", "-b", broker.address()];
-    let mut child = spawn(klamm().args(arguments), input.as_bytes());
-    let mut said = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let mut producer = Process::with_input(klamm().args(arguments), &input);
     for words in ["quota", "Ctrl-C again"] {
-        let line = said.next().unwrap();
+        let line = producer.log_line();
         assert!(line.contains(words), "{line}");
-        send_signal(child.id(), Signal::SIGINT);
+        producer.signal(Signal::SIGINT);
     }
-    let rest = said.collect::<Vec<_>>().join("\n");
+    let rest = producer.wait().failed(130);
     let written = broker.ask(&["consume", "t", "-e"]).well().lines().count();
     assert!(rest.contains(&format!("interrupted: {written} lines written\n")), "{rest}");
     assert!(rest.contains(&format!("{} more records were not acknowledged", 500 - written)), "{rest}");
-    assert_eq!(child.wait().unwrap().code(), Some(130));
 }

@@ -1,7 +1,7 @@
 //! Large records: the limit is on the record, and a refusal is quick and names all that has to be raised.
 
 use super::{LogDir, run_with, suggested};
-use crate::serving::{Serving, klamm};
+use crate::support::{Serving, klamm};
 
 #[test]
 fn json_copies_the_largest_records_whatever_their_encoding_costs() {

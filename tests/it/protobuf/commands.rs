@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::ports::free_port;
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 const ORDER: &str = r#"syntax = "proto3"; message Order { map<string, string> tags = 1;
     message Paid { string by = 1; } message Refunded { string why = 1; confluent.type.Decimal sum = 2; } }"#;

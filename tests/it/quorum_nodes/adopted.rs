@@ -51,7 +51,7 @@ async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
     let quorum = nodes.describe(0).await;
     assert!(quorum.leader_epoch > 1 && quorum.current_voters.len() == 3);
     for index in 0..3 {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
         let state = fs::read_to_string(nodes.dir(index).join("__cluster_metadata-0/quorum-state")).unwrap();
         assert!(state.contains("\"currentVoters\""), "the voters stay configured ones: {state}");
     }

@@ -17,9 +17,10 @@ use nix::sys::signal::Signal;
 
 use super::adopted::stopped_cluster_of_kafkas;
 use super::cordons::set_broker_config;
-use super::nodes::{METADATA_TOPIC, Nodes, connect, eventually};
+use super::nodes::{METADATA_TOPIC, Nodes, connect};
 use crate::harness::name_of;
 use crate::ports::free_port;
+use crate::support::eventually;
 
 fn envelope<R: Request>(request: &R, version: i16) -> EnvelopeRequest {
     let frame = join(&encode_any_request(0, None, R::KEY, version, request).unwrap()).unwrap();
@@ -175,7 +176,7 @@ async fn a_second_process_with_a_brokers_id_shuts_the_first_one_out() {
     nodes.start_one(second);
     nodes.signal(first, Signal::SIGCONT);
     nodes.until_logged(first, "another process has registered as broker 4").await;
-    assert!(nodes.stop(first).success());
+    nodes.stop(first).well();
     assert_eq!(
         nodes.create(second, "everywhere", 1, 4).await,
         0,

@@ -25,7 +25,7 @@ async fn a_copy_whose_last_batch_is_damaged_fetches_it_again_at_its_start() {
     let mut nodes = Nodes::start();
     assert_eq!(nodes.create(0, "kept", 1, 3).await, 0);
     nodes.done(&["produce", "kept"], "the only record\n");
-    assert!(nodes.stop(1).success());
+    nodes.stop(1).well();
     flip_bit_in(&nodes, b"the only record");
     nodes.start_all();
     nodes.all_in_sync("kept", 3).await;
@@ -50,18 +50,18 @@ async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_na
 
     // A start checks the last batch, so the damage has to lie before it.
     nodes.done(&["produce", "kept"], "last\n");
-    assert!(nodes.stop(1).success());
+    nodes.stop(1).well();
     let output = nodes.klamm(&["verify", "kept"], "");
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(output.status.code(), Some(1), "{said}");
+    let said = output.out;
+    assert_eq!(output.code, Some(1), "{said}");
     assert!(said.contains("not compared: broker 2: "), "{said}");
 
     flip_bit_in(&nodes, b"line 4999");
     nodes.start_all();
     nodes.all_in_sync("kept", 3).await;
     let output = nodes.klamm(&["verify", "kept", "--json"], "");
-    let found = objects(&String::from_utf8(output.stdout).unwrap());
-    assert_eq!(output.status.code(), Some(3), "{found:?}");
+    let found = objects(&output.out);
+    assert_eq!(output.code, Some(3), "{found:?}");
     assert_eq!(found[0]["severity"], "difference", "{found:?}");
     let held = found[0]["held"].as_array().unwrap();
     let broken = held.iter().find(|held| held["what"].as_str().unwrap().contains("CRC-32C")).unwrap();

@@ -9,8 +9,9 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use serde_json::Value;
 
-use super::nodes::{Nodes, connect, eventually};
+use super::nodes::{Nodes, connect};
 use crate::harness::name_of;
+use crate::support::eventually;
 
 const KEY: &str = "cordoned.log.dirs";
 
@@ -29,8 +30,8 @@ pub async fn set_broker_config(to: &Connection, broker: &str, name: &str, value:
 
 fn stderr_of_failure(nodes: &Nodes, arguments: &[&str]) -> String {
     let output = nodes.klamm(arguments, "");
-    assert!(!output.status.success(), "{arguments:?}");
-    String::from_utf8(output.stderr).unwrap()
+    assert!(output.code != Some(0), "{arguments:?}");
+    output.err
 }
 
 #[tokio::test]
@@ -51,8 +52,8 @@ async fn a_cordoned_broker_gets_no_replicas_and_is_left_out_of_plans() {
     let said = stderr_of_failure(&nodes, &["reassign", "run", "late:0=1,3"]);
     assert!(said.contains("broker 3") && said.contains("cordoned"), "{said}");
     let plan = nodes.klamm(&["reassign", "plan", "--replication-factor", "2"], "");
-    assert!(String::from_utf8_lossy(&plan.stderr).contains("broker 3 gets no replicas"));
-    nodes.done(&["reassign", "run", "-"], &String::from_utf8(plan.stdout).unwrap());
+    assert!(plan.err.contains("broker 3 gets no replicas"));
+    nodes.done(&["reassign", "run", "-"], &plan.out);
     nodes
         .partitions(0, "early", "left broker 3", |it| {
             it.isr_nodes.len() == 2 && !it.replica_nodes.contains(&3)
@@ -95,7 +96,7 @@ async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
 
     assert_eq!(set_broker_config(&nodes.client(0).await, "1", KEY, "*").await, "NONE");
     assert_eq!(name_of(nodes.create(0, "more", 1, 1).await), "INVALID_REPLICATION_FACTOR");
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     nodes.start_all();
     assert_eq!(name_of(nodes.create(0, "more", 1, 1).await), "INVALID_REPLICATION_FACTOR");
     assert_eq!(set_broker_config(&nodes.client(0).await, "1", KEY, &open).await, "NONE");

@@ -2,15 +2,15 @@
 //! away.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
 use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, PartitionData, TopicData};
 use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
 use klamm_protocol::messages::produce_response::ProduceResponse;
 use nix::sys::signal::Signal;
 
-use super::nodes::{METADATA_TOPIC, Nodes, eventually};
+use super::nodes::{METADATA_TOPIC, Nodes};
 use crate::harness::{batch, name_of, produce_request};
+use crate::support::{Process, eventually, klamm};
 
 const UNCLEAN: i8 = 1;
 
@@ -58,21 +58,13 @@ async fn system_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_
         nodes.done(&["produce", topic], &lines("kept", 0..10));
         nodes.all_in_sync(topic, 2).await;
     }
-    let seen = tempfile::tempdir().unwrap();
-    let seen = seen.path().join("seen");
-    let mut reader = Command::new(env!("CARGO_BIN_EXE_klamm"))
-        .args(["consume", "strict", "-u", "-b", &nodes.bootstrap()])
-        .stdout(fs::File::create(&seen).unwrap())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
+    let mut reader = Process::start(klamm().args(["consume", "strict", "-u", "-b", &nodes.bootstrap()]));
     nodes.kill(fifth);
     for topic in ["strict", "loose"] {
         nodes.partitions(0, topic, "one is in sync", |it| it.isr_nodes == [4]).await;
         nodes.done(&["produce", topic], &lines("lost", 10..20));
     }
-    let read = || fs::read_to_string(&seen).unwrap();
-    eventually("all is read", || async { read().contains("lost 19\n").then_some(()) }).await;
+    let mut read = reader.lines(20);
     nodes.kill(fourth);
     nodes.partitions(0, "strict", "nobody leads", |it| it.leader_id == -1).await;
     nodes.start_one(fifth);
@@ -86,10 +78,12 @@ async fn system_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_
     for topic in ["strict", "loose"] {
         nodes.done(&["produce", topic], &lines("other", 10..15));
     }
-    eventually("what came instead is read", || async { read().contains("other 14\n").then_some(()) }).await;
-    assert_eq!(read(), [lines("kept", 0..10), lines("lost", 10..20), lines("other", 10..15)].concat());
-    reader.kill().unwrap();
-    reader.wait().unwrap();
+    read.extend(reader.lines(5));
+    assert_eq!(
+        read.join("\n") + "\n" + &reader.stop_with(Signal::SIGKILL).out,
+        [lines("kept", 0..10), lines("lost", 10..20), lines("other", 10..15)].concat()
+    );
+
     nodes.start_one(fourth);
     for topic in ["strict", "loose"] {
         nodes.all_in_sync(topic, 2).await;
@@ -97,7 +91,7 @@ async fn system_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_
         assert_eq!(consumed, lines("kept", 0..10) + &lines("other", 10..15));
     }
     for index in [fourth, fifth] {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
     for topic in ["strict", "loose"] {
         let log = |index: usize| {

@@ -8,7 +8,8 @@ use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, Update
 use klamm_record::{BatchBuilder, Compression};
 
 use super::adopted::stopped_cluster_of_kafkas;
-use super::nodes::{Nodes, eventually};
+use super::nodes::Nodes;
+use crate::support::eventually;
 
 /// The error message, if it fails.
 async fn upgrade(nodes: &Nodes, index: usize, feature: &str, level: i16) -> Option<String> {
@@ -65,7 +66,7 @@ async fn a_sole_static_voter_becomes_dynamic_and_takes_a_second_one() {
     nodes.start_all();
     assert!(nodes.describe(0).await.current_voters[0].replica_directory_id.is_zero());
     assert_eq!(upgrade(&nodes, 0, "kraft.version", 1).await, None);
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     nodes.start_all();
     nodes.controllers.push(second);
     nodes.add(2, &["--set", "controller.quorum.auto.join.enable=true"]);

@@ -5,8 +5,9 @@ use std::fs;
 use klamm_controller::describe_cluster;
 use klamm_protocol::messages::create_acls_request::{AclCreation, CreateAclsRequest};
 
-use super::nodes::{Nodes, connect, eventually};
+use super::nodes::{Nodes, connect};
 use crate::ports::free_port;
+use crate::support::eventually;
 
 const CLUSTER_ACTION: i8 = 9;
 /// Not the id that the list of voters gives.
@@ -79,7 +80,7 @@ fn a_controller_that_still_waits_for_its_cluster_stops_in_order() {
     let mut nodes = Nodes::none();
     let index = nodes.add_by_file(1, "controller");
     nodes.start_one(index);
-    assert!(nodes.stop(index).success());
+    nodes.stop(index).well();
     assert_eq!(cluster_id(&nodes, index), None);
 }
 
@@ -87,8 +88,8 @@ fn a_controller_that_still_waits_for_its_cluster_stops_in_order() {
 fn a_wrong_cluster_id_is_refused_with_the_right_one_and_not_written() {
     let mut nodes = named_cluster();
     let index = nodes.add(4, &["--cluster-id", "NF0d-Nm7LYEi49XGc2fHYQ"]);
-    let (status, log) = nodes.fails(index);
-    assert!(!status.success() && log.contains(ID), "{log}");
+    let log = nodes.fails(index).err;
+    assert!(log.contains(ID), "{log}");
     assert_eq!(cluster_id(&nodes, index), None);
 }
 
@@ -128,7 +129,7 @@ async fn a_member_that_has_lost_its_metadata_comes_back_with_its_records() {
     let mut nodes = Nodes::start();
     nodes.done(&["topics", "create", "t", "--replica-assignment", "3"], "");
     nodes.done(&["produce", "t"], "kept\n");
-    assert!(nodes.stop(2).success());
+    nodes.stop(2).well();
     fs::remove_dir_all(nodes.dir(2).join("__cluster_metadata-0")).unwrap();
     nodes.start_all();
     assert!(nodes.log(2).contains("will not form a new cluster"));
@@ -145,8 +146,8 @@ async fn voters_that_have_all_lost_their_metadata_form_no_empty_cluster() {
     (0..3).for_each(|index| fs::remove_dir_all(nodes.dir(index).join("__cluster_metadata-0")).unwrap());
     nodes.nodes[2].stop_soon();
     (0..2).for_each(|index| nodes.launch_one(index));
-    let (status, log) = nodes.fails(2);
-    assert!(!status.success() && log.contains("the quorum had no leader"), "{log}");
+    let log = nodes.fails(2).err;
+    assert!(log.contains("the quorum had no leader"), "{log}");
     assert!((0..3).all(|index| nodes.dir(index).join("t-0").exists()));
 }
 
@@ -159,7 +160,7 @@ async fn adding_a_voter_that_does_not_listen_fails_with_its_address_and_blocks_n
     for _ in 0..2 {
         let output =
             nodes.klamm(&["cluster", "add-voter", "4", "--listener", &format!("CONTROLLER={address}")], "");
-        let said = String::from_utf8(output.stderr).unwrap();
+        let said = output.err;
         assert!(
             said.contains(&format!("nothing listens at {address}")) && said.contains("--quorum"),
             "{said}"

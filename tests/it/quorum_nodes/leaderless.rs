@@ -1,8 +1,7 @@
 //! A partition without a leader holds commands up for as long as `--timeout` says, and is named.
 
-use std::time::{Duration, Instant};
-
 use super::nodes::Nodes;
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, klamm};
 
 #[tokio::test]
 async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
@@ -25,11 +24,9 @@ async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
         &["groups", "reset", "g", "t", "--to", "latest"],
         &["consume", "t", "-e"],
     ] {
-        let begun = Instant::now();
-        let said = nodes.klamm(&[command, &["--timeout", "1s"]].concat(), "");
-        let (errors, took) = (String::from_utf8_lossy(&said.stderr), begun.elapsed());
-        assert!(said.status.code() == Some(1) && errors.contains("t-1"), "{command:?}: {errors}");
-        // Kafka's clients would wait for a minute.
-        assert!(took < Duration::from_secs(20), "{command:?}: {took:?}");
+        let mut waiting = klamm();
+        waiting.args(command).args(["--timeout", "1s", "-b", &nodes.bootstrap()]).args(NO_CLIENT_TIMEOUTS);
+        let errors = Process::start(&mut waiting).wait().failed(1);
+        assert!(errors.contains("t-1"), "{command:?}: {errors}");
     }
 }

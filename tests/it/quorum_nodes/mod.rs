@@ -21,7 +21,9 @@ mod strangers;
 mod transactions;
 
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use nodes::{Nodes, eventually};
+use nodes::Nodes;
+
+use crate::support::eventually;
 
 #[tokio::test]
 async fn three_nodes_decide_and_go_on_when_the_active_controller_is_killed() {

@@ -1,11 +1,7 @@
 //! Nodes of one cluster as real processes on loopback, and what is asked of them.
 
-use std::fs::{self, File};
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use klamm_metadata::{MetadataRecord, records_of_file};
@@ -23,25 +19,26 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::ports::free_port;
-use crate::serving::send_signal;
+use crate::support::{Said, Serving, eventually, klamm, run_with_input};
 
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
-/// How long anything may take that is waited for.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// One node: how it is started, and its process while it runs.
 pub struct Node {
     pub id: i32,
     pub client: u16,
     arguments: Vec<String>,
-    process: Option<Child>,
+    process: Option<Serving>,
+    /// The stderr of its processes that have ended.
+    earlier_log: String,
 }
 
 /// The nodes of a cluster; they are killed with their owner.
 pub struct Nodes {
-    folder: TempDir,
     pub controllers: Vec<u16>,
     pub nodes: Vec<Node>,
+    // After `nodes`, so that they are killed before it is removed.
+    folder: TempDir,
 }
 
 impl Nodes {
@@ -69,7 +66,7 @@ impl Nodes {
     /// Starts those that do not run, and waits until all of them serve.
     pub fn start_all(&mut self) {
         self.launch();
-        self.nodes.iter_mut().for_each(Node::await_ready);
+        self.nodes.iter().for_each(Node::await_ready);
     }
 
     /// Starts those that do not run; who does not wait may see what they do before they serve.
@@ -95,7 +92,13 @@ impl Nodes {
     /// Another node of this cluster; not started yet. Its place.
     pub fn add(&mut self, id: i32, arguments: &[&str]) -> usize {
         let arguments = arguments.iter().map(|argument| (*argument).to_owned()).collect();
-        self.nodes.push(Node { id, client: free_port(), arguments, process: None });
+        self.nodes.push(Node {
+            id,
+            client: free_port(),
+            arguments,
+            process: None,
+            earlier_log: String::new(),
+        });
         self.nodes.len() - 1
     }
 
@@ -133,9 +136,9 @@ impl Nodes {
         voters.map(|(n, port)| format!("{}@127.0.0.1:{port}", n + 1)).collect::<Vec<_>>().join(",")
     }
 
-    fn spawn(&self, index: usize) -> Child {
+    fn spawn(&self, index: usize) -> Serving {
         let node = &self.nodes[index];
-        let mut command = Command::new(env!("CARGO_BIN_EXE_klamm"));
+        let mut command = klamm();
         command.arg("serve").args(&node.arguments);
         if node.arguments.first().is_none_or(|first| first != "--config") {
             command
@@ -143,11 +146,7 @@ impl Nodes {
                 .args(["--listen", &format!("127.0.0.1:{}", node.client), "-d"])
                 .arg(self.dir(index));
         }
-        command
-            .stdout(Stdio::piped())
-            .stderr(File::options().create(true).append(true).open(self.log_file(index)).unwrap())
-            .spawn()
-            .unwrap()
+        Serving::launch(&mut command)
     }
 
     pub fn dir(&self, index: usize) -> PathBuf {
@@ -175,38 +174,36 @@ impl Nodes {
         eventually(words, || async { self.log(index).contains(words).then_some(()) }).await;
     }
 
-    fn log_file(&self, index: usize) -> PathBuf {
-        self.folder.path().join(format!("n{index}.log"))
-    }
-
     /// What a node has said on stderr.
     pub fn log(&self, index: usize) -> String {
-        fs::read_to_string(self.log_file(index)).unwrap()
+        let node = &self.nodes[index];
+        node.earlier_log.clone() + &node.process.as_ref().map(|process| process.log()).unwrap_or_default()
     }
 
     /// `kill -9`.
     pub fn kill(&mut self, index: usize) {
-        let mut process = self.nodes[index].process.take().unwrap();
-        process.kill().unwrap();
-        process.wait().unwrap();
+        self.signal(index, Signal::SIGKILL);
+        self.nodes[index].wait();
     }
 
     /// Sends a signal to one that runs.
     pub fn signal(&self, index: usize, signal: Signal) {
-        send_signal(self.nodes[index].process.as_ref().unwrap().id(), signal);
+        self.nodes[index].process.as_ref().unwrap().signal(signal);
     }
 
     /// SIGTERM, and how it ended.
-    pub fn stop(&mut self, index: usize) -> ExitStatus {
+    pub fn stop(&mut self, index: usize) -> Said {
         self.signal(index, Signal::SIGTERM);
-        self.nodes[index].process.take().unwrap().wait().unwrap()
+        self.nodes[index].wait()
     }
 
-    /// Starts one that does not serve and waits until it has given up; how.
-    pub fn fails(&mut self, index: usize) -> (ExitStatus, String) {
-        let mut process = self.spawn(index);
-        let status = process.wait().unwrap();
-        (status, self.log(index))
+    /// Starts one that must fail, and waits for that. The result has its whole log.
+    #[track_caller]
+    pub fn fails(&mut self, index: usize) -> Said {
+        self.launch_one(index);
+        let output = self.nodes[index].wait();
+        assert!(output.code.is_some_and(|code| code != 0), "{output:?}");
+        Said { err: self.log(index), ..output }
     }
 
     /// A connection to this broker.
@@ -221,29 +218,15 @@ impl Nodes {
     }
 
     /// A command with these brokers; what it reads, and what came of it.
-    pub fn klamm(&self, arguments: &[&str], input: &str) -> Output {
-        let mut process = Command::new(env!("CARGO_BIN_EXE_klamm"))
-            .args(arguments)
-            .args(["-b", &self.bootstrap()])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut stdin = process.stdin.take().unwrap();
-        let input = input.to_owned();
-        let writing = std::thread::spawn(move || stdin.write_all(input.as_bytes()));
-        let output = process.wait_with_output().unwrap();
-        writing.join().unwrap().unwrap();
-        output
+    pub fn klamm(&self, arguments: &[&str], input: &str) -> Said {
+        run_with_input(klamm().args(arguments).args(["-b", &self.bootstrap()]), input)
     }
 
     /// As [`Nodes::klamm`], where all goes well: what it printed.
     pub fn done(&self, arguments: &[&str], input: &str) -> String {
         let output = self.klamm(arguments, input);
-        let errors = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.success(), "{arguments:?}: {errors}");
-        String::from_utf8(output.stdout).unwrap()
+        assert_eq!(output.code, Some(0), "{arguments:?}: {}", output.err);
+        output.out
     }
 
     /// What the quorum says of itself, asked of this broker, once it has a leader.
@@ -324,31 +307,22 @@ impl Node {
         self.arguments.extend(["--set".to_owned(), patience.to_owned()]);
     }
 
-    /// Waits for the ready line.
-    fn await_ready(&mut self) {
-        let Some(stdout) = self.process.as_mut().and_then(|process| process.stdout.take()) else { return };
-        let (sender, receiver) = mpsc::channel();
-        std::thread::spawn(move || {
-            let mut line = String::new();
-            let read = BufReader::new(stdout).read_line(&mut line);
-            let _ = sender.send(read.map(|_| line));
-        });
-        let line = receiver.recv_timeout(PATIENCE).unwrap().unwrap();
+    fn await_ready(&self) {
+        let line = self.process.as_ref().unwrap().ready_line();
         assert!(line.starts_with(&format!("ready node={} ", self.id)), "{line:?}");
+    }
+
+    fn wait(&mut self) -> Said {
+        let output = self.process.take().unwrap().wait();
+        self.earlier_log += &output.err;
+        output
     }
 }
 
-impl Drop for Nodes {
+impl Drop for Node {
     fn drop(&mut self) {
-        for index in 0..self.nodes.len() {
-            if let Some(mut process) = self.nodes[index].process.take() {
-                let _ = process.kill();
-                let _ = process.wait();
-            }
-            if std::thread::panicking() {
-                let log = fs::read_to_string(self.log_file(index)).unwrap_or_default();
-                eprintln!("node {}:\n{log}", self.nodes[index].id);
-            }
+        if std::thread::panicking() && !self.earlier_log.is_empty() {
+            eprintln!("earlier runs of node {}:\n{}", self.id, self.earlier_log);
         }
     }
 }
@@ -357,16 +331,4 @@ impl Drop for Nodes {
 pub async fn connect(port: u16) -> Connection {
     let address = Address::Tcp { host: "127.0.0.1".to_owned(), port };
     Connection::connect(&address, &ConnectionOptions::default()).await.unwrap()
-}
-
-/// Asks until there is an answer.
-pub async fn eventually<T, F: Future<Output = Option<T>>>(what: &str, mut ask: impl FnMut() -> F) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(found) = ask().await {
-            return found;
-        }
-        assert!(began.elapsed() < PATIENCE, "{what}: not in {PATIENCE:?}");
-        tokio::task::yield_now().await;
-    }
 }

@@ -12,8 +12,9 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 };
 use klamm_types::Uuid;
 
-use super::nodes::{Nodes, eventually};
+use super::nodes::Nodes;
 use crate::harness::name_of;
+use crate::support::eventually;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
@@ -105,9 +106,12 @@ async fn system_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_ov
     assert_eq!(sick.len(), 3, "{sick:?}");
     // The next checkpoint cannot be written. The name is taken while one is being written.
     let obstacle = second.join("replication-offset-checkpoint.tmp");
-    while let Err(error) = fs::create_dir(&obstacle) {
-        assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists);
-    }
+    eventually("the name is free", async || {
+        fs::create_dir(&obstacle)
+            .inspect_err(|error| assert_eq!(error.kind(), std::io::ErrorKind::AlreadyExists))
+            .is_ok()
+    })
+    .await;
     nodes.done(&produce, &lines("held", 600..900));
     nodes
         .partitions(1, "held", "what failed is led elsewhere", |it| {
@@ -146,7 +150,7 @@ async fn kafka_14616_a_topic_that_was_made_again_while_a_node_was_away_is_anothe
     expected.sort();
     assert_eq!(consumed, expected);
     for index in 0..3 {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
     let log = |index: usize, partition: usize| {
         fs::read(nodes.dir(index).join(format!("again-{partition}/00000000000000000000.log"))).unwrap()

@@ -61,7 +61,7 @@ async fn system_replication_replica_failure_test_records_survive_a_killed_leader
     // A node of several knows its own directory again.
     assert!((0..3).all(|index| !nodes.log(index).contains("Apache Kafka served this directory")));
     for index in 0..3 {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
     assert_same_bytes(&nodes, "kept");
 }
@@ -97,7 +97,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     nodes.all_in_sync("moved", 3).await;
     let (stopped, other) = (0, 1);
     let id = nodes.nodes[stopped].id;
-    assert!(nodes.stop(stopped).success());
+    nodes.stop(stopped).well();
     // It has handed over before it went: nobody had to notice.
     let after = nodes.partitions(other, "moved", "led by others", |it| it.leader_id > 0).await;
     assert!(after.iter().all(|it| it.leader_id != id && it.isr_nodes.len() == 2), "{after:?}");
@@ -111,7 +111,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [id]);
     assert_eq!(consumed(&nodes, "moved"), (0..600).collect());
     for index in 0..3 {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
     assert_same_bytes(&nodes, "moved");
 }

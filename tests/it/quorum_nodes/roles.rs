@@ -6,7 +6,8 @@ use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
 
-use super::nodes::{Nodes, connect, eventually};
+use super::nodes::{Nodes, connect};
+use crate::support::{eventually, klamm, run};
 
 const CONTROLLERS: i8 = 2;
 const BROKER: i8 = 4;
@@ -44,7 +45,7 @@ async fn three_controllers_alone_and_two_brokers_go_on_when_the_active_one_is_ki
     assert_eq!(made.len(), 2);
     nodes.start_all();
     for index in [first, second, 0, 1, 2] {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
 }
 
@@ -105,7 +106,7 @@ async fn doors_tell_features_and_settings(nodes: &Nodes) {
 fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("n");
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_klamm"));
+    let mut command = klamm();
     command.args(["serve", "--node", "4", "--listen", "127.0.0.1:0", "-d"]).arg(&dir);
     for setting in [
         "process.roles=broker",
@@ -115,9 +116,8 @@ fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
     ] {
         command.args(["--set", setting]);
     }
-    let done = command.output().unwrap();
-    let said = String::from_utf8_lossy(&done.stderr);
-    assert!(!done.status.success() && said.contains("--cluster-id"), "{said}");
+    let said = run(&mut command);
+    assert!(said.code != Some(0) && said.err.contains("--cluster-id"), "{said:?}");
     let left = std::fs::read_dir(&dir).into_iter().flatten().flatten().map(|entry| entry.file_name());
     let left: Vec<_> = left.filter(|name| name != ".lock").collect();
     assert!(left.is_empty(), "{left:?}");
@@ -155,6 +155,6 @@ async fn system_snapshot_test_who_is_far_behind_takes_a_snapshot_over_the_wire()
         nodes.partitions(index, "topic-0", "is known", |it| it.error_code == 0).await;
     }
     for index in 0..4 {
-        assert!(nodes.stop(index).success());
+        nodes.stop(index).well();
     }
 }

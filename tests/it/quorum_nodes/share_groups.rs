@@ -2,8 +2,9 @@
 
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 
-use super::nodes::{Nodes, eventually};
+use super::nodes::Nodes;
 use crate::share_groups::{alter, heartbeat, offsets, starts_and_lags};
+use crate::support::eventually;
 
 /// The place of the group's coordinator, once it serves.
 async fn coordinator(nodes: &Nodes, running: &[usize]) -> usize {

@@ -3,8 +3,9 @@
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use tokio::task::JoinSet;
 
-use super::nodes::{Nodes, eventually};
+use super::nodes::Nodes;
 use crate::share_groups::{alter, offsets};
+use crate::support::eventually;
 
 #[tokio::test]
 async fn groups_that_ask_for_the_same_partitions_together_get_their_own_states() {

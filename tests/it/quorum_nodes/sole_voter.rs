@@ -5,6 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use klamm_metadata::MetadataRecord;
 
 use super::nodes::Nodes;
+use crate::support::eventually;
 
 fn sole_voter() -> Nodes {
     let mut nodes = Nodes::none();
@@ -26,7 +27,7 @@ async fn a_sole_voter_takes_brokers_and_starts_again_beside_them() {
     assert_eq!(nodes.create(broker, "shared", 2, 2).await, 0);
     nodes.all_in_sync("shared", 2).await;
     nodes.done(&["produce", "shared"], "two\n");
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     nodes.partitions(broker, "shared", "the other broker leads", |it| it.leader_id == 2).await;
     nodes.start_all();
     nodes.kill(0);
@@ -66,12 +67,13 @@ async fn a_controller_listener_without_the_clients_login_opens_only_on_request_o
     nodes.until_logged(0, "controller.quorum.auto.join.enable=true").await;
     assert_eq!(nodes.log(0).matches("the controller listener stays closed").count(), 1);
 
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     nodes.set(0, "controller.quorum.auto.join.enable", "true");
     nodes.start_all();
     let broker = nodes.add(2, &[]);
     nodes.start_all();
-    assert!(nodes.stop(broker).success() && nodes.stop(0).success());
+    nodes.stop(broker).well();
+    nodes.stop(0).well();
 
     nodes.set(0, "controller.quorum.auto.join.enable", "false");
     nodes.start_one(0);
@@ -90,7 +92,7 @@ async fn a_controller_listener_on_all_interfaces_stays_closed_beside_a_loopback_
         nodes.start_all();
         assert!(TcpStream::connect(("127.0.0.1", controller)).is_err());
         assert_eq!(nodes.create(0, topic, 1, 1).await, 0);
-        assert!(nodes.stop(0).success());
+        nodes.stop(0).well();
     }
     assert!(nodes.log(0).contains("is reachable from where no client listener is"));
 }
@@ -115,7 +117,7 @@ async fn voters_with_one_bootstrap_server_on_their_own_port_are_one_cluster() {
         nodes.start_all();
     }
     let has_both = || async { (nodes.describe(0).await.current_voters.len() == 2).then_some(()) };
-    super::nodes::eventually("two voters", has_both).await;
+    eventually("two voters", has_both).await;
     (0..2).for_each(|index| nodes.kill(index));
     nodes.start_all();
     assert_eq!(nodes.create(1, "on-both", 1, 2).await, 0);

@@ -127,8 +127,7 @@ fn a_node_of_another_cluster_is_not_taken() {
     let mut nodes = Nodes::start();
     let other = nodes.add(4, &["--cluster-id", "AAAAAAAAAAAAAAAAAAAAAA"]);
     nodes.nodes[other].stop_soon();
-    let (status, log) = nodes.fails(other);
-    assert!(!status.success());
+    let log = nodes.fails(other).err;
     assert!(log.contains("INCONSISTENT_CLUSTER_ID"), "{log}");
 }
 
@@ -139,8 +138,7 @@ fn a_second_node_of_one_id_is_not_taken_while_the_first_one_lives() {
     nodes.start_all();
     let second = nodes.add(4, &[]);
     nodes.nodes[second].stop_soon();
-    let (status, log) = nodes.fails(second);
-    assert!(!status.success());
+    let log = nodes.fails(second).err;
     assert!(log.contains("DUPLICATE_BROKER_REGISTRATION"), "{log}");
     assert!(nodes.log(twin).contains("the controller has unfenced this broker"));
 }
@@ -151,7 +149,6 @@ fn a_broker_that_cannot_reach_the_quorum_says_so_and_ends() {
     (0..3).for_each(|index| nodes.kill(index));
     let lonely = nodes.add(4, &[]);
     nodes.nodes[lonely].stop_soon();
-    let (status, log) = nodes.fails(lonely);
-    assert!(!status.success());
+    let log = nodes.fails(lonely).err;
     assert!(log.contains("the quorum had no leader within"), "{log}");
 }

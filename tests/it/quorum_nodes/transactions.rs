@@ -1,16 +1,15 @@
 //! Transactions while brokers go and come back. Who takes the place of a silent one is asked as soon as the cluster has
 //! fenced it: a request to another broker may take ten minutes here, so that no deadline helps.
 
-use std::process::{Child, Command, Stdio};
-
 use klamm_protocol::messages::end_txn_request::EndTxnRequest;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_protocol::messages::produce_response::ProduceResponse;
 use nix::sys::signal::Signal;
 
-use super::nodes::{Nodes, eventually};
+use super::nodes::Nodes;
 use crate::harness::{name_of, produce_request};
+use crate::support::{Process, eventually, klamm};
 use crate::transactional_partitions::transactional;
 
 const TRANSACTION: i8 = 1;
@@ -128,42 +127,12 @@ async fn a_marker_goes_to_the_next_leader_when_the_silent_one_is_fenced() {
     assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "kept\n");
 }
 
-/// One of those that copy `given` to `copied` in transactions; killed with its owner.
-struct Copier(Child);
-
-impl Copier {
-    fn start(nodes: &Nodes) -> Self {
-        let words = [
-            "pipe",
-            "given",
-            "copied",
-            "-g",
-            "copiers",
-            "-K",
-            " ",
-            "--on-error",
-            "retry",
-            "--timeout",
-            "60s",
-        ];
-        let settings = ["-X", "group.protocol=consumer", "-X", "transaction.timeout.ms=3000"];
-        let process = Command::new(env!("CARGO_BIN_EXE_klamm"))
-            .args(words)
-            .args(settings)
-            .args(["-b", &nodes.bootstrap(), "--", "cat"])
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
-        Self(process)
-    }
-}
-
-impl Drop for Copier {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
+/// One of those that copy `given` to `copied` in transactions.
+fn start_copier(nodes: &Nodes) -> Process {
+    let words =
+        ["pipe", "given", "copied", "-g", "copiers", "-K", " ", "--on-error", "retry", "--timeout", "60s"];
+    let settings = ["-X", "group.protocol=consumer", "-X", "transaction.timeout.ms=3000"];
+    Process::start(klamm().args(words).args(settings).args(["-b", &nodes.bootstrap(), "--", "cat"]))
 }
 
 /// The committed records of a topic by partition.
@@ -191,7 +160,7 @@ async fn system_group_mode_transactions_test_copies_are_whole_single_and_in_orde
     for topic in ["given", "copied"] {
         assert_eq!(nodes.create(0, topic, 4, 3).await, 0);
     }
-    let mut copiers = vec![Copier::start(&nodes), Copier::start(&nodes)];
+    let mut copiers = vec![start_copier(&nodes), start_copier(&nodes)];
     let mut given = 0;
     // Every node goes twice, once as it likes and once as it must; and with each the copier that is there for longest.
     for bounce in 0..6 {
@@ -203,10 +172,10 @@ async fn system_group_mode_transactions_test_copies_are_whole_single_and_in_orde
         if bounce < 3 {
             nodes.kill(index);
         } else {
-            assert!(nodes.stop(index).success());
+            nodes.stop(index).well();
         }
         copiers.remove(0);
-        copiers.push(Copier::start(&nodes));
+        copiers.push(start_copier(&nodes));
         eventually("the others copy on", || async {
             let count = records(&nodes, "copied").iter().map(Vec::len).sum::<usize>();
             (count > given - 500).then_some(())
@@ -233,7 +202,7 @@ async fn a_coordinator_with_too_few_replicas_in_sync_pauses_and_aborts_once_they
     topic_at(&nodes, coordinator).await;
     let producer = producer_within(&nodes, coordinator, 5_000).await;
     assert_eq!(write(&nodes, coordinator, producer).await, "NONE");
-    assert!(nodes.stop((coordinator + 1) % 3).success());
+    nodes.stop((coordinator + 1) % 3).well();
     let has_failed =
         || async { (nodes.log(coordinator).matches("cannot append to its log").count() >= 4).then_some(()) };
     eventually("the abort fails again and again", has_failed).await;

@@ -7,7 +7,7 @@ use klamm_config::{BrokerConfig, Layers};
 use serde_json::Value;
 
 use super::{ask, assert_lines, file_of, nodes_with_files, obstacles, wait_until_safe};
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 /// Checks a file of `settings` for node 1 on `dir`.
 fn check(broker: &Serving, dir: &Path, settings: &str, more: &[&str]) -> (i32, Vec<Value>) {
@@ -124,7 +124,7 @@ async fn a_node_can_be_replaced_only_while_the_others_can_do_without_it() {
     assert_eq!(code, 4);
     assert_lines(&obstacles(&findings), &["in sync: alone-0", "acks=all fail: tight-0"]);
 
-    assert!(nodes.stop(2).success());
+    nodes.stop(2).well();
     nodes.partitions(0, "safe", "the ISR has shrunk", |it| it.isr_nodes.len() == 2).await;
     nodes.describe(0).await;
     let (_, findings) = ask(&nodes, &["check", "--replace", &file]);

@@ -14,9 +14,9 @@ use crate::quorum_nodes::nodes::Nodes;
 /// The exit code of a command, and the objects that it prints with `--json`.
 fn ask(nodes: &Nodes, arguments: &[&str]) -> (i32, Vec<Value>) {
     let output = nodes.klamm(&[arguments, &["--json"]].concat(), "");
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(!text.is_empty(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    (output.status.code().unwrap(), text.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
+    let text = output.out;
+    assert!(!text.is_empty(), "{arguments:?}: {}", output.err);
+    (output.code.unwrap(), text.lines().map(|line| serde_json::from_str(line).unwrap()).collect())
 }
 
 fn wait_until_safe(nodes: &Nodes) {

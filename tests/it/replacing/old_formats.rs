@@ -60,6 +60,6 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     };
     assert!(findings.iter().any(is_warned), "{findings:#?}");
 
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     assert_eq!(read(&nodes), before);
 }

@@ -14,8 +14,8 @@ use klamm_types::Uuid;
 
 use super::ask;
 use crate::harness::name_of;
-use crate::quorum_nodes::nodes::{Nodes, connect, eventually};
-use crate::serving::Serving;
+use crate::quorum_nodes::nodes::{Nodes, connect};
+use crate::support::{Serving, eventually};
 
 const DELAY: &str = "klamm.delivery.delay.enable";
 /// A random UUID, as Kafka generates them.
@@ -104,7 +104,7 @@ async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
         assert_eq!(name_of(response.unwrap().responses[0].error_code), name_of(expected), "{name}");
     }
     let validate = ["configs", "set", "topic:off", "confluent.value.schema.validation=true"];
-    let refused = String::from_utf8(nodes.klamm(&validate, "").stderr).unwrap();
+    let refused = nodes.klamm(&validate, "").err;
     assert!(refused.contains("would be lost"), "{refused}");
     nodes.done(&["configs", "unset", "topic:before", DELAY], "");
 

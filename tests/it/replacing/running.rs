@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{ask, assert_lines, file_of, obstacles, wait_until_safe};
 use crate::ports::{closed_port, free_port};
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n";
 const SUPER_USERS: &str = "super.users=User:ANONYMOUS;User:node\n";

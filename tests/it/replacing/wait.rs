@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{ask, wait_until_safe};
 use crate::ports::closed_port;
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{Serving, klamm, run};
+use crate::support::{Serving, klamm, run};
 
 const SAFE_DOWNGRADE: i8 = 2;
 
@@ -46,7 +46,7 @@ async fn the_highest_min_insync_replicas_of_any_broker_counts() {
     let request = UpdateFeaturesRequest { feature_updates, ..Default::default() };
     assert_eq!(nodes.client(0).await.call(&request).await.unwrap().error_code, 0);
     nodes.done(&["configs", "unset", "broker", "min.insync.replicas"], "");
-    assert!(nodes.stop(0).success());
+    nodes.stop(0).well();
     nodes.set(0, "min.insync.replicas", "2");
     nodes.start_all();
     wait_until_safe(&nodes);
@@ -74,7 +74,7 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
     nodes.start_all();
     wait_until_safe(&nodes);
 
-    assert!(nodes.stop(3).success());
+    nodes.stop(3).well();
     assert!(waiting_for(&nodes).contains(&"broker 4".to_owned()));
     super::old_formats::reassign(&nodes, "orders", &[1, 4]).await;
     assert!(waiting_for(&nodes).contains(&"reassignment".to_owned()));

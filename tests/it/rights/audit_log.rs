@@ -2,13 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
 use crate::quorum_nodes::nodes::Nodes;
-use crate::serving::{klamm, run};
-use crate::tls::own::Server;
+use crate::support::{Serving, eventually_blocking, klamm, run};
 
 const USERS: [&str; 2] = ["--user", "anna"];
 
@@ -28,7 +26,7 @@ fn a_file_has_a_line_for_each_request_that_was_denied() {
     let folder = tempfile::tempdir().unwrap();
     let (dir, log) = (folder.path().join("data"), folder.path().join("audit.json"));
     let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
-    let broker = Server::start_by(&dir, &arguments);
+    let broker = Serving::at(&dir, &arguments);
     add_carl(&dir);
     let create = |user: &str| {
         let file = dir.join(format!("client{user}.properties"));
@@ -62,18 +60,14 @@ fn a_topic_has_the_decisions_of_every_node_and_none_about_its_own_records() {
         let carl = file("client-carl.properties");
         let list = || run(klamm().args(["users", "list", "-b", &address, "-F", &carl])).failed(1);
         // The node may not know carl yet.
-        assert!((0..100).any(|_| !list().contains("authentication failed")));
+        eventually_blocking("the node knows carl", || !list().contains("authentication failed"));
     }
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
+    let found = eventually_blocking("each node has logged its denial", || {
         let read = nodes.klamm(&["consume", "audit", "-e", "-F", &file("client.properties")], "");
-        let found = entries(&String::from_utf8(read.stdout).unwrap());
+        let found = entries(&read.out);
         let denied = found.iter().filter(|it| it["allowed"] == false && it["principal"] == "User:carl");
-        if denied.filter(|it| it["request"] == "DescribeUserScramCredentials").count() >= 3 {
-            assert!(found.iter().any(|it| it["allowed"] == true));
-            assert!(!found.iter().any(|it| it["request"] == "Produce"), "{found:?}");
-            break;
-        }
-        assert!(Instant::now() < deadline, "{found:?}\n{}", nodes.log(0));
-    }
+        (denied.filter(|it| it["request"] == "DescribeUserScramCredentials").count() >= 3).then_some(found)
+    });
+    assert!(found.iter().any(|it| it["allowed"] == true));
+    assert!(!found.iter().any(|it| it["request"] == "Produce"), "{found:?}");
 }

@@ -15,7 +15,8 @@ use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTok
 use klamm_protocol::{Decoder, ErrorCode, Message as _, Request, encode_to_bytes};
 
 use crate::harness::name_of;
-use crate::quorum_nodes::nodes::{Nodes, connect, eventually};
+use crate::quorum_nodes::nodes::{Nodes, connect};
+use crate::support::eventually;
 
 fn arguments(super_users: &str) -> Vec<String> {
     let settings =

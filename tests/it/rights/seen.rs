@@ -23,6 +23,7 @@ use klamm_types::Uuid;
 use super::{allow, connect, find, guarded, transactional};
 use crate::harness::{Client, TestBroker, batch, name_of, produce_request};
 use crate::share_groups;
+use crate::support::eventually;
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 /// What answers have for operations that nobody asked for.
@@ -176,13 +177,10 @@ async fn a_pattern_finds_what_its_member_may_describe_and_a_group_with_a_hidden_
         ..Default::default()
     };
     // The pattern is looked up behind the first heartbeat.
-    let assignment = loop {
+    let assignment = eventually("the member has partitions", async || {
         let answer = anna.ask(1, &request).await;
         assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
-        let found = answer.assignment.filter(|assignment| !assignment.topic_partitions.is_empty());
-        if let Some(assignment) = found {
-            break assignment;
-        }
+
         request = ConsumerGroupHeartbeatRequest {
             group_id: "g".into(),
             member_id: "m".into(),
@@ -190,7 +188,9 @@ async fn a_pattern_finds_what_its_member_may_describe_and_a_group_with_a_hidden_
             rebalance_timeout_ms: -1,
             ..Default::default()
         };
-    };
+        answer.assignment.filter(|assignment| !assignment.topic_partitions.is_empty())
+    })
+    .await;
     assert_eq!(assignment.topic_partitions.len(), 1);
     let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
     let told = async |user: &str| {

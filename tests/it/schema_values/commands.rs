@@ -5,7 +5,7 @@ use std::fs;
 use tempfile::TempDir;
 
 use crate::ports::free_port;
-use crate::serving::{Said, Serving, klamm, run};
+use crate::support::{Said, Serving, klamm, run};
 
 /// A broker with a registry.
 struct Shell {

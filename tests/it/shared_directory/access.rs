@@ -10,6 +10,7 @@ use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 use nix::unistd::geteuid;
 
 use super::*;
+use crate::support::{KLAMM, Process, run, run_with_input};
 
 pub(super) const SERVICE: u32 = 4_001;
 pub(super) const STRANGER: u32 = 4_002;
@@ -45,7 +46,7 @@ fn a_command_has_all_rights_beside_a_broker_with_logins_and_is_audited_by_uid() 
     let mut server = dir.serve(&format!("--user anna --audit-log {} --audit-allowed", audit.display()));
     dir.well("produce secret", "x\n");
     dir.well("acls allow bert consume topic:secret group:g", "");
-    succeeded(&server.end_by(Signal::SIGTERM));
+    server.stop_with(Signal::SIGTERM).well();
     let (log, principal) = (fs::read_to_string(audit).unwrap(), format!("\"Uid:{}\"", geteuid()));
     for request in ["Produce", "CreateAcls"] {
         assert!(
@@ -67,11 +68,11 @@ pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)>
     fs::set_permissions(dir.above.path(), fs::Permissions::from_mode(0o755)).unwrap();
     // The build may lie where other users cannot go.
     let program = dir.above.path().join("klamm");
-    succeeded(&Command::new("cp").arg(KLAMM).arg(&program).output().unwrap());
+    run(Command::new("cp").arg(KLAMM).arg(&program)).well();
     Some((dir, move |dir: &Dir, uid: u32, line: &str| {
         let mut command = Command::new(&program);
         command.args(line.split(' ')).arg("-d").arg(&dir.path).uid(uid).gid(uid).current_dir("/");
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.stdin(Stdio::piped());
         command
     }))
 }
@@ -81,21 +82,23 @@ fn what_root_writes_stays_the_owners_and_a_stranger_can_only_read() {
     let Some((dir, as_user)) = of_service() else { return };
     let mut root = dir.writer("produce a");
     dir.well("consume a -g g -e", "");
-    succeeded(&run(&mut as_user(&dir, SERVICE, "produce a"), "owner\n"));
+    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").well();
     assert!(
-        failed(&run(&mut as_user(&dir, STRANGER, "produce a"), "stranger\n")).contains("Permission denied")
+        run_with_input(&mut as_user(&dir, STRANGER, "produce a"), "stranger\n")
+            .failed(1)
+            .contains("Permission denied")
     );
-    root.end_by(Signal::SIGKILL);
+    root.stop_with(Signal::SIGKILL);
     let is_foreign = |file: &fs::Metadata| (file.uid(), file.gid()) != (SERVICE, SERVICE);
     let foreign: Vec<_> =
         entries(&dir.path).into_iter().filter(|(_, file)| is_foreign(file)).map(|(path, _)| path).collect();
     assert_eq!(foreign, [] as [PathBuf; 0]);
 
-    let mut owner = Running::start(&mut as_user(&dir, SERVICE, "produce a --report"));
-    owner.send("again");
+    let mut owner = Process::start(&mut as_user(&dir, SERVICE, "produce a --report"));
+    send(&mut owner, "again");
     dir.well("produce a", "root\n");
     assert_eq!(
-        succeeded(&run(&mut as_user(&dir, STRANGER, "consume a -e"), "")),
+        run_with_input(&mut as_user(&dir, STRANGER, "consume a -e"), "").well(),
         "first\nowner\nagain\nroot\n"
     );
 }
@@ -106,8 +109,8 @@ fn a_new_directory_among_other_files_gets_one_warning() {
     fs::create_dir(&dir.path).unwrap();
     fs::write(dir.path.join("notes.txt"), "mine").unwrap();
     let said = [dir.run("produce a", "x\n"), dir.run("produce a", "y\n")].map(|output| {
-        succeeded(&output);
-        String::from_utf8(output.stderr).unwrap()
+        output.well();
+        output.err
     });
     assert!(said[0].contains("other files such as notes.txt") && said[1].is_empty(), "{said:?}");
 }
@@ -131,6 +134,6 @@ fn a_partition_of_another_user_is_named_with_the_remedy() {
     let Some((dir, as_user)) = of_service() else { return };
     dir.well("produce a", "x\n");
     chown(dir.path.join("a-0"), Some(0), Some(0)).unwrap();
-    let said = failed(&run(&mut as_user(&dir, SERVICE, "produce a"), "y\n"));
+    let said = run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "y\n").failed(1);
     assert!(said.contains("a-0 belongs to uid 0") && said.contains("chown -R"), "{said}");
 }

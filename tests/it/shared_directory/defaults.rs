@@ -3,14 +3,11 @@
 use klamm_config::TOPIC_DEFAULTS_FILE;
 
 use super::*;
+use crate::support::eventually_blocking;
 
 /// Makes `serve` apply retention all the time.
 const OFTEN: &str = "--set log.retention.check.interval.ms=10 --set log.initial.task.delay.ms=0";
 const NO_DEFAULT: &str = "no default retention is set";
-
-fn said(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stderr).into_owned()
-}
 
 /// Serves the directory until retention has been applied to all of it, and returns the log.
 fn serve_a_round(dir: &Dir, flags: &str) -> String {
@@ -22,16 +19,16 @@ fn serve_a_round(dir: &Dir, flags: &str) -> String {
     // The second deletion belongs to a round that began after the first had ended.
     for _ in 0..2 {
         dir.well("produce clock --timestamp -1h", "tick\n");
-        while !dir.run("consume clock -e", "").stdout.is_empty() {}
+        eventually_blocking("retention has run", || dir.run("consume clock -e", "").out.is_empty());
     }
-    said(&server.end_by(Signal::SIGTERM))
+    server.stop_with(Signal::SIGTERM).err
 }
 
 /// Runs a command that writes, and returns its messages.
 fn write_elsewhere(dir: &Dir) -> String {
     let output = dir.run("produce other -k key", "x\n");
-    succeeded(&output);
-    said(&output)
+    output.well();
+    output.err
 }
 
 fn retention_of(dir: &Dir, topic: &str) -> String {
@@ -75,7 +72,7 @@ fn only_serve_applies_the_builtin_retention_of_its_own_directory() {
     let dir = Dir::new();
     assert!(!serve_a_round(&dir, "").contains(NO_DEFAULT));
     let import = dir.run("produce old --timestamp -20d", "old\n");
-    assert!(said(&import).contains("older than the retention of topic old (7d)"), "{import:?}");
+    assert!(import.err.contains("older than the retention of topic old (7d)"), "{import:?}");
     write_elsewhere(&dir);
     assert_eq!(dir.well("consume old -e", ""), "old\n");
     assert_eq!(retention_of(&dir, "old"), "604800000");
@@ -106,7 +103,7 @@ fn commands_keep_what_the_defaults_of_serve_keep_also_in_a_copy() {
     original.well("topics create aged --config retention.ms=1d", "");
     original.well("produce aged -k key --timestamp -3d", "kept\n");
     write_versions(&original, "");
-    server.end_by(Signal::SIGTERM);
+    server.stop_with(Signal::SIGTERM);
     assert!(Command::new("cp").arg("-a").arg(&original.path).arg(&dir.path).status().unwrap().success());
     assert_eq!(write_elsewhere(&dir), "");
     assert_eq!((dir.well("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
@@ -124,7 +121,7 @@ fn commands_do_nothing_that_depends_on_unknown_defaults() {
         dir.well("topics create aged --config retention.ms=1d", "");
         dir.well("produce aged --timestamp -3d", "kept\n");
         write_versions(&dir, " --config min.cleanable.dirty.ratio=0");
-        server.end_by(Signal::SIGTERM);
+        server.stop_with(Signal::SIGTERM);
         lose(&dir.path.join(TOPIC_DEFAULTS_FILE));
         let warning = write_elsewhere(&dir);
         assert!(warning.contains("no retention or compaction to aged and 1 other topic"), "{warning}");
@@ -151,7 +148,7 @@ fn an_import_older_than_the_retention_is_kept_until_the_remedy() {
             let dir = Dir::new();
             dir.well("topics create old --config retention.ms=7d", "");
             let _holder = is_shared.then(|| dir.writer("produce other"));
-            let import = said(&dir.run(&format!("produce old {flags}"), input));
+            let import = dir.run(&format!("produce old {flags}"), input).err;
             assert!(import.starts_with("warning: stdin:1: ") && import.lines().count() == 1, "{import}");
             let remedy = import.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap();
             dir.well(remedy, "");
@@ -172,7 +169,7 @@ fn an_import_does_not_keep_earlier_segments() {
 #[test]
 fn an_import_into_a_cluster_warns_only_if_retention_would_delete_it() {
     let dir = Dir::new();
-    let mut server = dir.start("serve --listen 127.0.0.1:0");
+    let server = dir.start("serve --listen 127.0.0.1:0");
     let address = server.line().trim_end().rsplit('=').next().unwrap().to_owned();
     for (topic, config, warns) in [
         ("short", "retention.ms=1d", true),
@@ -181,8 +178,7 @@ fn an_import_into_a_cluster_warns_only_if_retention_would_delete_it() {
         ("stamped", "message.timestamp.type=LogAppendTime", false),
     ] {
         dir.well(&format!("topics create {topic} --config {config}"), "");
-        let import =
-            said(&dir.run(&format!("produce {topic} -k key --timestamp -20d -b {address}"), "old\n"));
+        let import = dir.run(&format!("produce {topic} -k key --timestamp -20d -b {address}"), "old\n").err;
         let remedy = format!("'klamm configs set topic:{topic} retention.ms=-1 -b {address}'");
         assert_eq!(import.contains(&remedy), warns, "{topic}: {import}");
     }
@@ -191,7 +187,7 @@ fn an_import_into_a_cluster_warns_only_if_retention_would_delete_it() {
 #[test]
 fn defaults_from_before_a_run_of_kafka_are_not_applied() {
     let (earlier, dir) = (Dir::new(), Dir::new());
-    earlier.serve("--set log.retention.ms=1").end_by(Signal::SIGTERM);
+    earlier.serve("--set log.retention.ms=1").stop_with(Signal::SIGTERM);
     let of_kafka = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean");
     assert!(Command::new("cp").arg("-r").arg(of_kafka).arg(&dir.path).status().unwrap().success());
     fs::copy(earlier.path.join(TOPIC_DEFAULTS_FILE), dir.path.join(TOPIC_DEFAULTS_FILE)).unwrap();

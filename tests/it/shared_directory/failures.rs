@@ -1,6 +1,7 @@
 //! A failed sync or write, and a segment that is removed, are final for every command that uses the directory.
 
 use super::*;
+use crate::support::{Process, Said, run, run_with_input};
 
 /// Fails the syncs of topic `b`, and only in the process that loads it.
 const FAILING_SYNC: &str = r#"
@@ -24,49 +25,47 @@ fn with_failing_sync(dir: &Dir, line: &str) -> Command {
     let source = dir.above.path().join("failing.c");
     let library = source.with_extension("so");
     fs::write(&source, FAILING_SYNC).unwrap();
-    succeeded(
-        &Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).output().unwrap(),
-    );
+    run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source])).well();
     let mut command = dir.command(line);
     command.env("LD_PRELOAD", library);
     command
 }
 
 #[track_caller]
-fn assert_names_the_sync(output: &Output) {
-    let said = failed(output);
+fn assert_names_the_sync(output: &Said) {
+    let said = output.failed(1);
     assert!(said.contains(&format!("b-0/{FIRST_SEGMENT}: Input/output error")), "{said}");
 }
 
 #[test]
 fn no_attached_command_syncs_again_after_the_holders_sync_has_failed() {
     let dir = Dir::new();
-    let mut holder = Running::start(&mut with_failing_sync(&dir, "produce a --report"));
-    holder.send("first");
+    let mut holder = Process::start(&mut with_failing_sync(&dir, "produce a --report"));
+    send(&mut holder, "first");
     let [mut idle, mut busy, mut suspended] =
         ["b", "b", "c"].map(|topic| dir.writer(&format!("produce {topic}")));
-    suspended.suspend();
-    assert_names_the_sync(&holder.end());
-    assert_names_the_sync(&idle.end());
+    suspended.suspend(Signal::SIGSTOP);
+    assert_names_the_sync(&holder.finish());
+    assert_names_the_sync(&idle.finish());
     busy.write("second\n");
-    assert_names_the_sync(&busy.end());
+    assert_names_the_sync(&busy.finish());
 
     let mut later = dir.writer("produce b");
-    assert_names_the_sync(&suspended.end_by(Signal::SIGCONT));
-    succeeded(&later.end());
+    assert_names_the_sync(&suspended.stop_with(Signal::SIGCONT));
+    later.finish().well();
     dir.well("verify", "");
 }
 
 #[test]
 fn a_failed_sync_of_serve_is_final_too() {
     let dir = Dir::new();
-    let mut server = Running::start(&mut with_failing_sync(&dir, "serve --listen 127.0.0.1:0"));
+    let mut server = Process::start(&mut with_failing_sync(&dir, "serve --listen 127.0.0.1:0"));
     server.line();
     let mut first = dir.writer("produce b");
     let mut second = dir.writer("produce b");
-    assert_names_the_sync(&first.end());
-    server.end_by(Signal::SIGKILL);
-    assert_names_the_sync(&second.end());
+    assert_names_the_sync(&first.finish());
+    server.stop_with(Signal::SIGKILL);
+    assert_names_the_sync(&second.finish());
 }
 
 #[test]
@@ -74,20 +73,20 @@ fn a_failure_reaches_a_command_that_only_knew_an_earlier_holder() {
     let dir = Dir::new();
     let mut holder = dir.writer("produce a");
     let mut idle = dir.writer("produce b");
-    holder.end_by(Signal::SIGKILL);
-    failed(&run(&mut with_failing_sync(&dir, "produce a"), "x\n"));
-    assert_names_the_sync(&idle.end());
+    holder.stop_with(Signal::SIGKILL);
+    run_with_input(&mut with_failing_sync(&dir, "produce a"), "x\n").failed(1);
+    assert_names_the_sync(&idle.finish());
 }
 
 #[test]
 fn a_failure_is_final_even_if_the_lock_file_was_removed() {
     let dir = Dir::new();
-    let mut holder = Running::start(&mut with_failing_sync(&dir, "produce a --report"));
-    holder.send("first");
+    let mut holder = Process::start(&mut with_failing_sync(&dir, "produce a --report"));
+    send(&mut holder, "first");
     let mut other = dir.writer("produce b");
     fs::remove_file(dir.path.join(".lock")).unwrap();
-    failed(&holder.end());
-    assert_names_the_sync(&other.end());
+    holder.finish().failed(1);
+    assert_names_the_sync(&other.finish());
 }
 
 /// What another program may do to the segment at a path.
@@ -107,8 +106,8 @@ fn a_holder_fails_when_its_segment_is_lost() {
             let mut holder = dir.writer("produce b");
             lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
             holder.write(more);
-            let output = holder.end();
-            assert_eq!(output.status.code(), Some(1), "loss {number}, then {more:?}: {output:?}");
+            let output = holder.finish();
+            assert_eq!(output.code, Some(1), "loss {number}, then {more:?}: {output:?}");
         }
     }
 }
@@ -121,8 +120,8 @@ fn an_attached_command_fails_when_its_segment_is_lost_even_after_a_sync() {
         let mut attached = dir.writer("produce b");
         dir.well("produce a", "syncs everything\n");
         lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
-        let output = attached.end();
-        assert_eq!(output.status.code(), Some(1), "loss {number}: {output:?}");
+        let output = attached.finish();
+        assert_eq!(output.code, Some(1), "loss {number}: {output:?}");
     }
 }
 
@@ -134,8 +133,8 @@ fn serve_acknowledges_nothing_into_a_removed_or_emptied_segment() {
         let line = format!("produce b -b {address} -X delivery.timeout.ms=2000");
         dir.well("produce b", "first\n");
         lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
-        failed(&dir.run(&line, "second\n"));
-        let said = failed(&server.end());
+        dir.run(&line, "second\n").failed(1);
+        let said = server.finish().failed(1);
         assert!(said.contains(&format!("{FIRST_SEGMENT}: another program has")), "{said}");
     }
 }

@@ -1,6 +1,7 @@
 //! What commands that write do to a directory before they exit, alone or through another holder; and what they leave.
 
 use super::*;
+use std::any::Any;
 
 /// The bytes of all segments of `topic`, whatever they are called by now.
 fn stored_bytes(dir: &Dir, topic: &str) -> u64 {
@@ -18,8 +19,8 @@ fn keyed(round: usize) -> String {
 
 #[test]
 fn delete_and_trim_free_the_space_before_they_exit() {
-    let holders: [fn(&Dir) -> Option<Running>; 3] =
-        [|_| None, |dir| Some(dir.writer("produce other")), |dir| Some(dir.serve(""))];
+    let holders: [fn(&Dir) -> Option<Box<dyn Any>>; 3] =
+        [|_| None, |dir| Some(Box::new(dir.writer("produce other"))), |dir| Some(Box::new(dir.serve("")))];
     for holder in holders {
         let dir = Dir::new();
         let _holder = holder(&dir);
@@ -63,7 +64,7 @@ fn commands_that_read_change_no_byte() {
     let dir = Dir::new();
     let mut server = dir.serve("--topic aging,retention.ms=1");
     dir.well("produce aging", "old\n");
-    server.end_by(Signal::SIGKILL);
+    server.stop_with(Signal::SIGKILL);
     let state = || {
         Vec::from_iter(
             entries(&dir.path)
@@ -101,7 +102,7 @@ fn pipe_copies_large_records_and_warns_of_timestamps_in_seconds() {
     let value = "x".repeat(2_000_000);
     dir.well("produce from --json", &format!("{{\"value\":\"{value}\",\"timestamp\":1700000000}}\n"));
     let piped = dir.run("pipe from to -g copy --json -e -- cat", "");
-    succeeded(&piped);
-    assert!(String::from_utf8_lossy(&piped.stderr).contains("1700000000 looks like seconds"));
+    piped.well();
+    assert!(piped.err.contains("1700000000 looks like seconds"));
     assert!(dir.well("consume to -e -f %T:%s", "") == format!("1700000000:{value}"));
 }

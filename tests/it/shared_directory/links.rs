@@ -4,6 +4,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, lchown, sy
 
 use super::access::{SERVICE, of_service};
 use super::*;
+use crate::support::{Process, run, run_with_input};
 
 const SECRET: &str = "only for root\n";
 
@@ -54,7 +55,7 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
     for (name, line) in cases {
         for link in links {
             let dir = Dir::new();
-            succeeded(&Command::new("cp").arg("-a").args([&template.path, &dir.path]).output().unwrap());
+            run(Command::new("cp").arg("-a").args([&template.path, &dir.path])).well();
             link(&secret, &dir.path.join(name));
             let output = dir.run(line, "y\n");
             assert_untouched(&folder, &format!("{name}, {line}: {output:?}"));
@@ -77,7 +78,7 @@ fn root_creates_nothing_through_a_linked_directory_and_says_why() {
     let (folder, _) = of_root(&dir);
     fs::remove_dir_all(dir.path.join("a-0")).unwrap();
     link_as_owner(&folder, &dir.path.join("a-0"));
-    let said = failed(&dir.run("produce a", "y\n"));
+    let said = dir.run("produce a", "y\n").failed(1);
     assert!(said.contains(&format!("a-0 is a link that uid {SERVICE} controls")), "{said}");
     assert_untouched(&folder, "a partition");
 
@@ -85,7 +86,7 @@ fn root_creates_nothing_through_a_linked_directory_and_says_why() {
     link_as_owner(&folder, &link);
     for path in [link.join("below"), link] {
         for line in ["produce a", "serve --listen 127.0.0.1:0", "serve --listen 127.0.0.1:0 --tls"] {
-            let said = failed(&dir.run(&format!("{line} -d {}", path.display()), "y\n"));
+            let said = dir.run(&format!("{line} -d {}", path.display()), "y\n").failed(1);
             assert!(said.contains("link is a link"), "{line}: {said}");
             assert_untouched(&folder, line);
         }
@@ -98,9 +99,9 @@ fn serve_writes_neither_its_audit_log_nor_client_files_through_a_link() {
     let (folder, secret) = of_root(&dir);
     let audit = dir.path.join("audit.json");
     link_as_owner(&secret, &audit);
-    failed(&dir.run(&format!("serve --listen 127.0.0.1:0 --audit-log {}", audit.display()), ""));
+    dir.run(&format!("serve --listen 127.0.0.1:0 --audit-log {}", audit.display()), "").failed(1);
     link_as_owner(&secret, &dir.path.join("client.properties"));
-    failed(&dir.run("serve --listen 127.0.0.1:0 --user anna", ""));
+    dir.run("serve --listen 127.0.0.1:0 --user anna", "").failed(1);
     assert!(dir.path.join("client.properties").is_symlink(), "its lines were copied for the owner");
     assert_untouched(&folder, "serve");
 }
@@ -108,16 +109,16 @@ fn serve_writes_neither_its_audit_log_nor_client_files_through_a_link() {
 #[test]
 fn root_passes_no_file_of_its_own_to_the_owners_socket() {
     let Some((dir, as_user)) = of_service() else { return };
-    let mut holder = Running::start(&mut as_user(&dir, SERVICE, "produce a --report"));
-    holder.send("first");
+    let mut holder = Process::start(&mut as_user(&dir, SERVICE, "produce a --report"));
+    send(&mut holder, "first");
     let (_, secret) = of_root(&dir);
     fs::set_permissions(&secret, fs::Permissions::from_mode(0o600)).unwrap();
     let lock = dir.path.join(".lock");
     link_as_owner(&secret, &lock);
-    assert!(failed(&dir.run("produce a", "linked\n")).contains(".lock is a link"));
+    assert!(dir.run("produce a", "linked\n").failed(1).contains(".lock is a link"));
     fs::rename(&secret, &lock).unwrap();
-    assert!(failed(&dir.run("produce a", "renamed\n")).contains("the process at its socket"));
-    succeeded(&holder.end());
+    assert!(dir.run("produce a", "renamed\n").failed(1).contains("the process at its socket"));
+    holder.finish().well();
     assert_eq!(dir.well("consume a -e", ""), "first\n");
 }
 
@@ -126,7 +127,7 @@ fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
     let Some((dir, as_user)) = of_service() else { return };
     dir.well("produce a", "first\n");
     dir.well("produce copied", "first\n");
-    succeeded(&Command::new("chown").args(["-R", "0:0"]).arg(dir.path.join("copied-0")).output().unwrap());
+    run(Command::new("chown").args(["-R", "0:0"]).arg(dir.path.join("copied-0"))).well();
     let disk = dir.above.path().join("disk");
     fs::create_dir(&disk).unwrap();
     chown(&disk, Some(SERVICE), Some(SERVICE)).unwrap();
@@ -138,7 +139,7 @@ fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
     dir.well(&format!("produce a {} -d {}", secret.display(), disk.join("link").display()), "");
     dir.well("produce copied", "second\n");
     dir.well("topics delete copied --execute", "");
-    succeeded(&run(&mut as_user(&dir, SERVICE, "produce a"), "owner\n"));
+    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").well();
     assert_eq!(dir.well("consume a -e", ""), format!("first\n{SECRET}owner\n"));
     assert!(entries(&disk).iter().all(|(_, file)| file.uid() == SERVICE));
 }

@@ -1,6 +1,7 @@
 //! A writer keeps to its own directory when that is renamed, and leaves alone the one that takes its name.
 
 use super::*;
+use crate::support::eventually_blocking;
 
 const SMALL_SEGMENTS: &str = "topics create t --config segment.bytes=1048576";
 
@@ -35,10 +36,10 @@ fn a_holder_and_an_attached_command_keep_to_their_directory() {
     let mut attached = dir.writer("produce t");
     let renamed = rotate(&dir);
     many().lines().for_each(|line| assert!(attached.write(&format!("{line}\n"))));
-    succeeded(&attached.end());
+    attached.finish().well();
     renamed.well("produce t", "by the new name\n");
-    holder.send("last");
-    succeeded(&holder.end());
+    send(&mut holder, "last");
+    holder.finish().well();
     assert_both_are_whole(&renamed, &format!("first\nfirst\n{}by the new name\nlast\n", many()), &dir);
 }
 
@@ -50,11 +51,11 @@ fn a_command_takes_over_the_renamed_directory_while_another_holds_its_name() {
         let mut attached = dir.writer("produce t");
         let renamed = rotate(&dir);
         let mut of_successor = dir.writer("produce a");
-        holder.end_by(signal);
-        attached.send("second");
-        assert_eq!(renamed.holder(), Some(attached.pid));
-        succeeded(&attached.end());
-        succeeded(&of_successor.end());
+        holder.stop_with(signal);
+        send(&mut attached, "second");
+        assert_eq!(renamed.holder(), Some(attached.pid()));
+        attached.finish().well();
+        of_successor.finish().well();
         assert_both_are_whole(&renamed, "first\nsecond\n", &dir);
     }
 }
@@ -64,11 +65,11 @@ fn a_removed_directory_is_not_confused_with_a_new_one() {
     let dir = Dir::new();
     let mut holder = dir.writer("produce a");
     let mut attached = dir.writer("produce t");
-    holder.end_by(Signal::SIGKILL);
+    holder.stop_with(Signal::SIGKILL);
     fs::remove_dir_all(&dir.path).unwrap();
     dir.well("produce t", "successor\n");
     attached.write("second\n");
-    failed(&attached.end());
+    attached.finish().failed(1);
     assert_eq!(dir.well("consume t -e", ""), "successor\n");
 }
 
@@ -79,7 +80,7 @@ fn serve_keeps_to_its_directory() {
     let renamed = rotate(&dir);
     dir.well(&format!("{SMALL_SEGMENTS} -b {address}"), "");
     dir.well(&format!("produce t -b {address}"), &many());
-    succeeded(&server.end_by(Signal::SIGTERM));
+    server.stop_with(Signal::SIGTERM).well();
     assert_both_are_whole(&renamed, &many(), &dir);
 }
 
@@ -91,15 +92,16 @@ fn a_backup_keeps_to_its_directory() {
     source.well("produce a", "x\n");
     let mut backup =
         source.start(&format!("backup -b {address} {} --follow --interval 100ms", dir.path.display()));
-    let wait_for = |dir: &Dir, topic: &str| {
-        while dir.run(&format!("consume {topic} -e"), "").stdout.is_empty() {
-            assert!(Path::new(&format!("/proc/{}/cwd", backup.pid)).exists(), "the backup has ended");
-        }
+    let mut wait_for = |dir: &Dir, topic: &str| {
+        eventually_blocking("the topic is in the backup", || {
+            assert!(backup.is_running(), "the backup has ended");
+            !dir.run(&format!("consume {topic} -e"), "").out.is_empty()
+        });
     };
     wait_for(&dir, "a");
     let renamed = rotate(&dir);
     source.well("produce t", "later\n");
     wait_for(&renamed, "t");
-    succeeded(&backup.end_by(Signal::SIGTERM));
+    backup.stop_with(Signal::SIGTERM).well();
     assert_both_are_whole(&renamed, "later\n", &dir);
 }

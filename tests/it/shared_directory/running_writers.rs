@@ -5,17 +5,12 @@ use std::os::fd::AsFd as _;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::*;
-
-/// Waits for the process without ending its input.
-fn wait(writer: &mut Running) -> Output {
-    let _input = writer.child.as_mut().unwrap().stdin.take();
-    writer.end()
-}
+use crate::support::{KLAMM, Process, eventually_blocking};
 
 /// Has `--tee` confirm that three lines were read. They stay in the queue.
-fn read_three(writer: &mut Running) {
+fn read_three(writer: &mut Process) {
     writer.write(&lines(1..=3));
-    (0..3).for_each(|_| assert!(!writer.line().is_empty()));
+    (0..3).for_each(|_| assert!(writer.try_line().is_some()));
 }
 
 #[test]
@@ -26,8 +21,8 @@ fn every_signal_sends_what_was_read_and_aborts_a_transaction() {
             let mut writer = dir.start(&format!("produce t --tee -X linger.ms=100000{flags}"));
             read_three(&mut writer);
             writer.signal(signal);
-            let ended = wait(&mut writer);
-            assert_eq!(ended.status.code(), Some(130), "{signal}: {ended:?}");
+            let ended = writer.wait();
+            assert_eq!(ended.code, Some(130), "{signal}: {ended:?}");
             assert_eq!(dir.well("consume t -e", ""), kept, "{signal}");
         }
     }
@@ -40,9 +35,9 @@ fn the_two_signals_of_a_supervisor_are_one_request_to_stop() {
         let mut writer = dir.start(&format!("produce t --tee -X linger.ms=100000{flags}"));
         read_three(&mut writer);
         // Both are then pending when it continues.
-        writer.suspend();
+        writer.suspend(Signal::SIGSTOP);
         [Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCONT].into_iter().for_each(|it| writer.signal(it));
-        let said = String::from_utf8(wait(&mut writer).stderr).unwrap();
+        let said = writer.wait().err;
         assert_eq!(said, "interrupted: 3 lines written, up to line 3 of stdin\n");
         assert_eq!(dir.well("consume t -e", ""), lines(1..=3));
     }
@@ -53,16 +48,16 @@ fn a_signal_sends_the_lines_that_wait_for_buffer_memory() {
     let dir = Dir::new();
     let server = dir.serve("");
     let mut writer = dir.writer("produce t -X buffer.memory=1000 -X batch.size=100 --timeout 1m");
-    server.suspend();
+    server.suspend(Signal::SIGSTOP);
     // At most PIPE_BUF, so that one read takes all or nothing.
     writer.write(&lines(0..1_000));
-    let pipe = fs::File::open(format!("/proc/{}/fd/0", writer.pid)).unwrap();
-    while poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO).unwrap() > 0 {
-        std::thread::yield_now();
-    }
+    let pipe = fs::File::open(format!("/proc/{}/fd/0", writer.pid())).unwrap();
+    eventually_blocking("the input is read", || {
+        poll(&mut [PollFd::new(pipe.as_fd(), PollFlags::POLLIN)], PollTimeout::ZERO).unwrap() == 0
+    });
     writer.signal(Signal::SIGTERM);
     server.signal(Signal::SIGCONT);
-    assert_eq!(wait(&mut writer).status.code(), Some(130));
+    assert_eq!(writer.wait().code, Some(130));
     assert_eq!(dir.well("consume t -e", ""), format!("first\n{}", lines(0..1_000)));
 }
 
@@ -71,27 +66,25 @@ fn an_ignored_hangup_stays_ignored() {
     let dir = Dir::new();
     let mut command = Command::new("nohup");
     command.args([KLAMM, "produce", "t", "--report", "-d"]).arg(&dir.path);
-    let mut writer =
-        Running::start(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()));
-    writer.send("before");
+    let mut writer = Process::start(command.stdin(Stdio::piped()));
+    send(&mut writer, "before");
     writer.signal(Signal::SIGHUP);
-    writer.send("after");
-    succeeded(&writer.end());
+    send(&mut writer, "after");
+    writer.finish().well();
 }
 
 #[test]
 fn a_deleted_topic_is_created_again() {
     for is_cluster in [false, true] {
         let dir = Dir::new();
-        let mut server = is_cluster.then(|| dir.start("serve --listen 127.0.0.1:0"));
-        let ready = server.as_mut().map(Running::line);
-        let target = ready.map(|line| format!(" -b {}", line.trim_end().rsplit('=').next().unwrap()));
+        let server = is_cluster.then(|| dir.serve(""));
+        let target = server.as_ref().map(|server| format!(" -b {}", server.address()));
         let mut writer = dir.writer(&format!("produce t{}", target.unwrap_or_default()));
         dir.well("topics delete t --execute", "");
-        writer.send("second");
-        let ended = writer.end();
-        succeeded(&ended);
-        assert!(String::from_utf8_lossy(&ended.stderr).contains("topic t was deleted"), "{ended:?}");
+        send(&mut writer, "second");
+        let ended = writer.finish();
+        ended.well();
+        assert!(ended.err.contains("topic t was deleted"), "{ended:?}");
         assert_eq!(dir.well("consume t -e", ""), "second\n");
     }
 }
@@ -111,7 +104,7 @@ fn a_writer_that_cannot_continue_in_a_new_topic_exits() {
         let mut writer = dir.writer(&format!("produce t --timeout 2s{flags}"));
         dir.well("topics delete t --execute", "");
         writer.write("second\n");
-        let said = failed(&wait(&mut writer));
+        let said = writer.wait().failed(1);
         assert!(said.contains("topic t: it has been deleted"), "{flags}: {said}");
     }
 }

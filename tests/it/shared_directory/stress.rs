@@ -1,14 +1,16 @@
 //! Writers and readers on one directory, while whoever holds it is killed and `serve` comes and goes: every command that is
 //! not killed succeeds, and every acknowledged record is there once, in its writer's order.
 
+use nix::sys::signal::kill;
+use nix::unistd::Pid;
 use std::collections::BTreeMap;
-use std::os::unix::process::ExitStatusExt as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::scope;
 
 use super::*;
 use crate::random::Random;
+use crate::support::{Said, Serving};
 
 /// A busy machine must not make a holder look suspended.
 const PATIENT: &str = "--timeout 2m";
@@ -59,7 +61,7 @@ fn stress(commands: usize, kills: usize) {
                 _ => writers.push(scope.spawn(move || world.write(number, random))),
             }
         }
-        let (mut killed, mut server) = (0, None::<Running>);
+        let (mut killed, mut server) = (0, None::<Serving>);
         while killed < kills && !world.is_over() {
             progressed.try_iter().for_each(drop);
             progressed
@@ -69,9 +71,9 @@ fn stress(commands: usize, kills: usize) {
                 .for_each(drop);
             match (random.below(4), server.take()) {
                 (0, None) => server = Some(world.dir.serve(PATIENT)),
-                (0 | 1, Some(mut server)) => drop(succeeded(&server.end_by(Signal::SIGTERM))),
+                (0 | 1, Some(mut server)) => drop(server.stop_with(Signal::SIGTERM).well()),
                 (_, _server) => {
-                    let holder = world.dir.holder().map(Pid::from_raw);
+                    let holder = world.dir.holder().map(|pid| Pid::from_raw(pid.cast_signed()));
                     killed += usize::from(holder.is_some_and(|pid| kill(pid, Signal::SIGKILL).is_ok()));
                 }
             }
@@ -116,12 +118,12 @@ impl World {
                 let burst = sent..sent + 1 + random.below(100);
                 sent = burst.end;
                 writer.write(&burst.map(|at| format!("{name} {at} {:80}\n", "")).collect::<String>());
-                while acknowledged < sent && !writer.line().is_empty() {
+                while acknowledged < sent && writer.try_line().is_some() {
                     acknowledged += 1;
                 }
                 let _ = self.progress.send(());
             }
-            if !is_killed(&writer.end()) {
+            if !is_killed(&writer.finish()) {
                 assert_eq!(acknowledged, sent, "{name}");
             }
             runs.push((name, acknowledged));
@@ -139,7 +141,7 @@ impl World {
             };
             let output = self.dir.run(&line, "");
             if !is_killed(&output) {
-                counts(&succeeded(&output));
+                counts(&output.well());
             }
         }
     }
@@ -147,10 +149,10 @@ impl World {
 
 /// Any other end than a kill has to be a good one.
 #[track_caller]
-fn is_killed(output: &Output) -> bool {
-    let is_killed = output.status.signal() == Some(Signal::SIGKILL as i32);
+fn is_killed(output: &Said) -> bool {
+    let is_killed = output.signal == Some(Signal::SIGKILL as i32);
     if !is_killed {
-        succeeded(output);
+        output.well();
     }
     is_killed
 }

@@ -8,6 +8,7 @@ use nix::libc;
 
 use super::*;
 use crate::ports::free_port;
+use crate::support::run;
 
 #[test]
 fn twenty_writers_at_once_all_arrive_in_a_new_directory() {
@@ -17,10 +18,7 @@ fn twenty_writers_at_once_all_arrive_in_a_new_directory() {
             let dir = &dir;
             scope.spawn(move || {
                 let output = dir.run("produce t --timeout 60s", &lines([number]));
-                assert_eq!(
-                    (output.status.code(), String::from_utf8_lossy(&output.stderr)),
-                    (Some(0), "".into())
-                );
+                assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
             });
         }
     });
@@ -41,9 +39,9 @@ fn short_commands_work_beside_a_long_one() {
     assert_eq!(dir.well("consume other -g cron -e", ""), "a\nb\n");
     assert_eq!(dir.well("consume other -g cron -e", ""), "");
     dir.well("topics delete other --execute", "");
-    assert_eq!(dir.holder(), Some(long.pid));
-    long.send("second");
-    succeeded(&long.end());
+    assert_eq!(dir.holder(), Some(long.pid()));
+    send(&mut long, "second");
+    long.finish().well();
     assert_eq!(dir.well("consume log -e", ""), "first\nsecond\n");
 }
 
@@ -53,13 +51,13 @@ fn a_command_goes_on_when_the_holder_exits_or_is_killed() {
         let dir = Dir::new();
         let (mut holder, mut other) = (dir.writer("produce a"), dir.writer("produce b"));
         if is_killed {
-            holder.end_by(Signal::SIGKILL);
+            holder.stop_with(Signal::SIGKILL);
         } else {
-            succeeded(&holder.end());
+            holder.finish().well();
         }
-        other.send("second");
-        assert_eq!(dir.holder(), Some(other.pid));
-        succeeded(&other.end());
+        send(&mut other, "second");
+        assert_eq!(dir.holder(), Some(other.pid()));
+        other.finish().well();
         assert_eq!(dir.well("consume a -e", "") + &dir.well("consume b -e", ""), "first\nfirst\nsecond\n");
     }
 }
@@ -68,8 +66,8 @@ fn a_command_goes_on_when_the_holder_exits_or_is_killed() {
 fn what_a_killed_holder_acknowledged_is_synced_before_its_writer_exits() {
     let dir = Dir::new();
     let (mut holder, mut other) = (dir.writer("produce a"), dir.writer("produce b"));
-    holder.end_by(Signal::SIGKILL);
-    succeeded(&other.end());
+    holder.stop_with(Signal::SIGKILL);
+    other.finish().well();
     let synced = fs::read_to_string(dir.path.join("recovery-point-offset-checkpoint")).unwrap();
     assert!(synced.contains("b 0 1\n") && dir.path.join(".kafka_cleanshutdown").exists(), "{synced}");
 }
@@ -79,14 +77,14 @@ fn serve_takes_the_directory_over_with_its_own_configuration_and_gives_it_back()
     let dir = Dir::new();
     let mut writer = dir.writer("produce a");
     let mut server = dir.serve("--set num.partitions=3");
-    assert_eq!(dir.holder(), Some(server.pid));
-    writer.send("second");
+    assert_eq!(dir.holder(), Some(server.pid()));
+    send(&mut writer, "second");
     dir.well("produce made -p 2", "x\n");
-    let said = failed(&dir.run("serve --listen 127.0.0.1:0", ""));
-    assert!(said.contains(&format!("in use by another broker (pid {})", server.pid)), "{said}");
-    succeeded(&server.end_by(Signal::SIGTERM));
-    writer.send("third");
-    succeeded(&writer.end());
+    let said = dir.run("serve --listen 127.0.0.1:0", "").failed(1);
+    assert!(said.contains(&format!("in use by another broker (pid {})", server.pid())), "{said}");
+    server.stop_with(Signal::SIGTERM).well();
+    send(&mut writer, "third");
+    writer.finish().well();
     assert_eq!(dir.well("consume a -e", ""), "first\nsecond\nthird\n");
 }
 
@@ -94,8 +92,8 @@ fn serve_takes_the_directory_over_with_its_own_configuration_and_gives_it_back()
 fn a_holder_that_is_blocked_on_its_stdout_keeps_serving() {
     let dir = Dir::new();
     dir.well("produce much", &lines(0..100_000));
-    let mut blocked = dir.start("consume much -g slow");
-    assert_eq!((blocked.line().as_str(), dir.holder()), ("0\n", Some(blocked.pid)));
+    let blocked = dir.start("consume much -g slow");
+    assert_eq!((blocked.line().as_str(), dir.holder()), ("0", Some(blocked.pid())));
     dir.well("produce other", "x\n");
     drop(dir.serve(""));
     assert_eq!(dir.well("consume other -e", ""), "x\n");
@@ -105,17 +103,17 @@ fn a_holder_that_is_blocked_on_its_stdout_keeps_serving() {
 fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
     let dir = Dir::new();
     let (mut holder, mut running) = (dir.writer("produce a"), dir.writer("produce b --timeout 2s"));
-    holder.suspend();
+    holder.suspend(Signal::SIGSTOP);
     running.write("unanswered\n");
     let new = ["produce c --timeout 300ms", "serve --listen 127.0.0.1:0 --timeout 300ms"]
         .map(|line| dir.run(line, "x\n"));
-    for said in new.iter().chain([&running.end()]).map(failed) {
-        assert!(said.contains(&format!("(pid {})", holder.pid)) && said.contains("suspended"), "{said}");
+    for said in new.iter().chain([&running.finish()]).map(|output| output.failed(1)) {
+        assert!(said.contains(&format!("(pid {})", holder.pid())) && said.contains("suspended"), "{said}");
         assert!(!said.contains("-b "), "{said}");
     }
     holder.signal(Signal::SIGCONT);
-    holder.send("second");
-    succeeded(&holder.end());
+    send(&mut holder, "second");
+    holder.finish().well();
 }
 
 #[test]
@@ -123,7 +121,7 @@ fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
     let dir = Dir::new();
     dir.well("produce a", "x\n");
     let _held = RealDisk::new().lock(&dir.path.join(".lock")).unwrap();
-    let said = failed(&dir.run("produce a --timeout 300ms", "y\n"));
+    let said = dir.run("produce a --timeout 300ms", "y\n").failed(1);
     assert!(
         said.contains(&format!("(pid {})", std::process::id()))
             && said.contains("older klamm")
@@ -137,11 +135,11 @@ fn a_directory_that_is_locked_as_kafka_does_it_names_the_brokers_address() {
     let (dir, port) = (Dir::new(), free_port());
     let mut server = dir.start(&format!("serve --listen 127.0.0.1:{port}"));
     server.line();
-    succeeded(&server.end_by(Signal::SIGTERM));
+    server.stop_with(Signal::SIGTERM).well();
     let file = fs::OpenOptions::new().write(true).open(dir.path.join(".lock")).unwrap();
     let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&file, FcntlArg::F_SETLK(&whole)).unwrap();
-    let said = failed(&dir.run("produce a --timeout 1h", "y\n"));
+    let said = dir.run("produce a --timeout 1h", "y\n").failed(1);
     assert!(said.contains(&format!("(pid {}): use -b 127.0.0.1:{port}", std::process::id())), "{said}");
 }
 
@@ -152,9 +150,9 @@ fn a_running_node_of_a_cluster_names_its_address() {
     let start = |n: usize| {
         dirs[n].start(&format!("serve --node {} --listen 127.0.0.1:{} --quorum {quorum}", n + 1, ports[n]))
     };
-    let mut nodes = [start(0), start(1)];
-    assert!(nodes.iter_mut().all(|node| node.line().starts_with("ready ")));
-    let said = failed(&dirs[1].run("topics create t --timeout 1h", ""));
+    let nodes = [start(0), start(1)];
+    assert!(nodes.iter().all(|node| node.line().starts_with("ready ")));
+    let said = dirs[1].run("topics create t --timeout 1h", "").failed(1);
     assert!(said.contains(&format!("use -b 127.0.0.1:{}", ports[1])), "{said}");
 }
 
@@ -165,14 +163,14 @@ fn long_paths_and_copies_of_a_directory_in_use_work() {
     dir.well("produce a", "second\n");
     for copying in ["cp -a \"$0\" \"$1\"", "mkdir \"$1\" && tar -C \"$0\" -cf - . | tar -C \"$1\" -xf -"] {
         let copy = Dir::new();
-        succeeded(&Command::new("sh").args(["-c", copying]).args([&dir.path, &copy.path]).output().unwrap());
+        run(Command::new("sh").args(["-c", copying]).args([&dir.path, &copy.path])).well();
         copy.well("produce a", "copy\n");
         assert_eq!(copy.well("consume a -e", ""), "first\nsecond\ncopy\n");
     }
     let linked = Dir::new();
-    succeeded(&Command::new("cp").arg("-al").args([&dir.path, &linked.path]).output().unwrap());
-    assert!(failed(&linked.run("produce a", "linked\n")).contains("serves another directory"));
-    succeeded(&holder.end());
+    run(Command::new("cp").arg("-al").args([&dir.path, &linked.path])).well();
+    assert!(linked.run("produce a", "linked\n").failed(1).contains("serves another directory"));
+    holder.finish().well();
     assert_eq!(dir.well("consume a -e", ""), "first\nsecond\n");
 }
 
@@ -191,8 +189,7 @@ fn every_command_that_lists_a_directory_takes_one() {
     leaves(&klamm_cli::command(), "", &mut found);
     // These run until they are stopped.
     found.retain(|(line, _)| !line.starts_with("bench") && line != "registry");
-    let is_refused =
-        |line: &str| String::from_utf8_lossy(&dir.run(line, "").stderr).contains("requires a running broker");
+    let is_refused = |line: &str| dir.run(line, "").err.contains("requires a running broker");
     let refused: BTreeSet<_> = found.iter().filter(|(line, _)| is_refused(line)).collect();
     assert!(refused.len() > 5 && refused.iter().all(|(_, is_listed)| !is_listed), "{refused:?}");
 }
@@ -203,8 +200,8 @@ fn a_lock_file_that_is_removed_makes_no_second_holder() {
     let mut holder = dir.writer("produce a");
     fs::remove_file(dir.path.join(".lock")).unwrap();
     dir.well("produce a", "second\n");
-    holder.send("third");
+    send(&mut holder, "third");
     drop(dir.serve(""));
-    succeeded(&holder.end());
+    holder.finish().well();
     assert_eq!(dir.well("consume a -e", ""), "first\nsecond\nthird\n");
 }

@@ -5,6 +5,7 @@ use std::os::unix::process::CommandExt as _;
 
 use super::access::{SERVICE, STRANGER, of_service};
 use super::*;
+use crate::support::{KLAMM, Process, run, run_with_input};
 
 const TEAM: u32 = 4_010;
 
@@ -12,7 +13,7 @@ const TEAM: u32 = 4_010;
 fn with_umask(program: &Path, dir: &Dir, mask: &str, line: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("umask {mask} && exec \"$0\" {line} -d \"$1\"")]).args([program, &dir.path]);
-    command.current_dir("/").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.current_dir("/").stdin(Stdio::piped());
     command
 }
 
@@ -35,7 +36,7 @@ fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
         let dir = Dir::new();
         fs::create_dir(&dir.path).unwrap();
         fs::set_permissions(&dir.path, fs::Permissions::from_mode(mode)).unwrap();
-        succeeded(&run(&mut with_umask(Path::new(KLAMM), &dir, "077", "produce a"), "x\n"));
+        run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "077", "produce a"), "x\n").well();
         for (path, file) in entries(&dir.path) {
             let expected = if file.is_dir() { of_folders } else { of_files };
             assert_eq!(file.mode() & 0o7777, expected, "{} in a directory of mode {mode:o}", path.display());
@@ -47,20 +48,20 @@ fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
 fn members_write_beside_and_after_each_other_and_secrets_stay_private() {
     let Some((dir, _)) = of_service() else { return };
     share(&dir);
-    let mut holder = Running::start(&mut of_member(&dir, SERVICE, "077", "produce a --report"));
-    holder.send("first");
-    succeeded(&run(&mut of_member(&dir, STRANGER, "022", "produce a"), "beside\n"));
-    holder.end_by(Signal::SIGKILL);
+    let mut holder = Process::start(&mut of_member(&dir, SERVICE, "077", "produce a --report"));
+    send(&mut holder, "first");
+    run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "beside\n").well();
+    holder.stop_with(Signal::SIGKILL);
     let mut server =
-        Running::start(&mut of_member(&dir, STRANGER, "022", "serve --listen 127.0.0.1:0 --tls --user anna"));
+        Process::start(&mut of_member(&dir, STRANGER, "022", "serve --listen 127.0.0.1:0 --tls --user anna"));
     assert!(server.line().starts_with("ready "));
-    succeeded(&server.end_by(Signal::SIGTERM));
+    server.stop_with(Signal::SIGTERM).well();
     dir.well("produce by-root", "x\n");
     for topic in ["a", "by-root"] {
-        succeeded(&run(&mut of_member(&dir, SERVICE, "077", &format!("produce {topic}")), "after\n"));
+        run_with_input(&mut of_member(&dir, SERVICE, "077", &format!("produce {topic}")), "after\n").well();
     }
     assert_eq!(
-        succeeded(&run(&mut of_member(&dir, STRANGER, "077", "consume a -g g -e"), "")),
+        run_with_input(&mut of_member(&dir, STRANGER, "077", "consume a -g g -e"), "").well(),
         "first\nbeside\nafter\n"
     );
     for name in ["authority.pem", "cluster.secret", "node.pem", "client.properties", "librdkafka.properties"]
@@ -73,14 +74,14 @@ fn members_write_beside_and_after_each_other_and_secrets_stay_private() {
 fn the_advice_for_files_from_before_the_sharing_works_and_shares_no_secret() {
     let Some((dir, _)) = of_service() else { return };
     let mut server = dir.serve("--user anna");
-    succeeded(&server.end_by(Signal::SIGTERM));
-    succeeded(&run(&mut of_member(&dir, SERVICE, "077", "produce a"), "x\n"));
+    server.stop_with(Signal::SIGTERM).well();
+    run_with_input(&mut of_member(&dir, SERVICE, "077", "produce a"), "x\n").well();
     share(&dir);
-    let said = failed(&run(&mut of_member(&dir, STRANGER, "022", "produce a"), "y\n"));
+    let said = run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "y\n").failed(1);
     let advice = said.split('\'').nth(1).unwrap().replace("sudo ", "");
-    succeeded(&Command::new("sh").args(["-c", &advice]).output().unwrap());
+    run(Command::new("sh").args(["-c", &advice])).well();
     for uid in [STRANGER, SERVICE] {
-        succeeded(&run(&mut of_member(&dir, uid, "022", "produce a"), "y\n"));
+        run_with_input(&mut of_member(&dir, uid, "022", "produce a"), "y\n").well();
     }
     assert_eq!(fs::metadata(dir.path.join("client.properties")).unwrap().mode() & 0o777, 0o600);
 }

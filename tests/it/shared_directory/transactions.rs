@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::*;
+use crate::support::{Said, eventually_blocking};
 
 /// Topic `t` with a committed record at offset 0, its marker, an open transaction of `app` from offset 2, and a record
 /// after it.
@@ -11,13 +12,15 @@ fn blocked() -> Dir {
     dir.well("produce t --transactional-id app", "before\n");
     let mut writer = dir.start("produce t --transactional-id app");
     writer.write("open\n");
-    while !dir.well("consume t -e --uncommitted", "").contains("open") {}
+    eventually_blocking("the transaction is open", || {
+        dir.well("consume t -e --uncommitted", "").contains("open")
+    });
     dir.well("produce t", "after\n");
-    writer.end_by(Signal::SIGKILL);
+    writer.stop_with(Signal::SIGKILL);
     dir
 }
 
-fn transactions(dir: &Dir, line: &str) -> Output {
+fn transactions(dir: &Dir, line: &str) -> Said {
     dir.run(&format!("transactions {line} -d {}", dir.path.display()), "")
 }
 
@@ -29,13 +32,12 @@ fn the_files_show_what_a_broker_shows_and_stay_unchanged() {
     let state =
         || Vec::from_iter(entries(&dir.path).into_iter().map(|(path, it)| (path, it.modified().unwrap())));
     let before = state();
-    let of_files = lines.map(|line| succeeded(&transactions(&dir, line)));
-    succeeded(&transactions(&dir, "find-hanging --longer-than 1ms"));
-    assert!(failed(&transactions(&dir, "abort t:0=2")).contains("belongs to app"));
+    let of_files = lines.map(|line| transactions(&dir, line).well());
+    transactions(&dir, "find-hanging --longer-than 1ms").well();
+    assert!(transactions(&dir, "abort t:0=2").failed(1).contains("belongs to app"));
     assert_eq!(state(), before);
     assert_eq!(serde_json::from_str::<Value>(&of_files[0]).unwrap()["id"], "app");
-    let mut server = dir.start("serve --listen 127.0.0.1:0");
-    let address = server.line().trim_end().rsplit('=').next().unwrap().to_owned();
+    let (_server, address) = dir.listening();
     assert_eq!(lines.map(|line| dir.well(&format!("transactions {line} -b {address}"), "")), of_files);
 }
 
@@ -43,9 +45,9 @@ fn the_files_show_what_a_broker_shows_and_stay_unchanged() {
 fn terminate_and_abort_release_the_later_records() {
     for line in ["terminate app --execute", "abort t:0=2 --force --execute"] {
         let dir = blocked();
-        succeeded(&transactions(&dir, line));
+        transactions(&dir, line).well();
         assert_eq!(dir.well("consume t -e", ""), "before\nafter\n", "{line}");
-        assert_eq!(succeeded(&transactions(&dir, "producers t --open --json")), "");
+        assert_eq!(transactions(&dir, "producers t --open --json").well(), "");
     }
 }
 
@@ -55,7 +57,7 @@ fn the_environment_selects_no_directory() {
     dir.well("produce t", "x\n");
     for line in ["transactions list", "transactions terminate app --execute"] {
         let output = dir.run(line, "");
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert_eq!(output.code, Some(2), "{output:?}");
     }
 }
 
@@ -64,18 +66,18 @@ fn groups_say_which_transaction_they_wait_for() {
     let dir = blocked();
     for line in ["consume t -g g -e", "consume t -g g --idle 2s", "pipe t copy -g p -e -- cat"] {
         let output = dir.run(line, "");
-        succeeded(&output);
-        let said = String::from_utf8_lossy(&output.stderr);
+        output.well();
+        let said = output.err;
         assert!(
             said.contains("t-0: an open transaction hides the records from offset 2 on"),
             "{line}: {said}"
         );
     }
-    assert!(dir.run("consume t -g all -e --uncommitted", "").stderr.is_empty());
+    assert!(dir.run("consume t -g all -e --uncommitted", "").err.is_empty());
     let lag = dir.run("groups lag g --json", "");
-    assert_eq!(serde_json::from_str::<Value>(&succeeded(&lag)).unwrap()["transaction"], "app");
-    let said = String::from_utf8(lag.stderr).unwrap();
+    assert_eq!(serde_json::from_str::<Value>(&lag.well()).unwrap()["transaction"], "app");
+    let said = lag.err;
     dir.well(said.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap(), "");
     let read = dir.run("consume t -g g -e", "");
-    assert_eq!((succeeded(&read).as_str(), &read.stderr[..]), ("after\n", &b""[..]));
+    assert_eq!((read.well().as_str(), read.err.as_str()), ("after\n", ""));
 }

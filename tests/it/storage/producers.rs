@@ -1,7 +1,5 @@
 //! Idempotent and transactional producers, as a partition's leader sees them.
 
-use std::process::Command;
-
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_storage::{AbortedTransaction, AppendError, AppendOrigin, Log};
 use klamm_types::{Offset, ProducerId};
@@ -9,6 +7,7 @@ use klamm_types::{Offset, ProducerId};
 use super::world::{
     EPOCH, NOW, World, append, batch, batch_of, clean_hints, marker, producer, records_from, values,
 };
+use crate::support::{klamm, run};
 
 fn try_append(log: &mut Log, bytes: &[u8]) -> Result<(i64, bool), AppendError> {
     let appended = log.append_as_leader(bytes, EPOCH, AppendOrigin::Client, NOW)?;
@@ -284,9 +283,8 @@ fn a_last_stable_offset_beyond_its_marker_hides_no_abort_and_is_no_damage() {
     for (stable, code) in [(3_i64, 3), (5, 3), (1 << 40, 3), (4, 0)] {
         bytes[26..34].copy_from_slice(&stable.to_be_bytes());
         std::fs::write(&index, &bytes).unwrap();
-        let verified =
-            Command::new(env!("CARGO_BIN_EXE_klamm")).arg("verify").arg(world.path()).output().unwrap();
-        assert_eq!(verified.status.code(), Some(code), "{stable}: {verified:?}");
+        let verified = run(klamm().arg("verify").arg(world.path()));
+        assert_eq!(verified.code, Some(code), "{stable}: {verified:?}");
     }
     let (log, _) = world.open(clean_hints(&log));
     let aborted = log.aborted_transactions(Offset(0), Offset(3)).unwrap();

@@ -5,7 +5,7 @@ use klamm_node::{NodeOptions, RunningNode};
 use tempfile::TempDir;
 
 use super::authority::{Authority, settings};
-use crate::serving::{klamm, run};
+use crate::support::{klamm, run};
 
 /// A broker on a TLS listener that asks for certificates, and files for its clients.
 struct World {

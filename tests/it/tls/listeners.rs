@@ -25,6 +25,7 @@ use tokio_rustls::client::TlsStream;
 
 use super::authority::{Authority, Issued, config, settings};
 use crate::harness::{Client, batch};
+use crate::support::PATIENCE;
 
 const HOSTS: &[&str] = &["localhost", "127.0.0.1"];
 
@@ -258,10 +259,10 @@ async fn a_listener_whose_certificate_cannot_be_used_does_not_start() {
 #[tokio::test]
 async fn limits_a_tls_port_counts_its_connections_from_the_first_byte() {
     let authority = Authority::new("authority");
-    let (gate, address) = mirror(&config(&authority.issue("broker", HOSTS), &[]), SystemClock::new());
+    let (gate, address) = mirror(&config(&authority.issue("broker", HOSTS), &[]), ManualClock::new(0));
     let address: SocketAddr = address.parse().unwrap();
     let silent = TcpStream::connect(address).await.unwrap();
-    // A stop does not wait for who never finished a handshake.
-    tokio::time::timeout(Duration::from_secs(10), gate.close(Duration::from_secs(60))).await.unwrap();
+    // A stop does not wait for an unfinished handshake. The clock stands still, so no timeout ends it.
+    tokio::time::timeout(PATIENCE, gate.close(Duration::from_secs(60))).await.unwrap();
     drop(silent);
 }

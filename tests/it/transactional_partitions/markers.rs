@@ -1,7 +1,5 @@
 //! WriteTxnMarkers and DescribeProducers.
 
-use std::time::Duration;
-
 use klamm_protocol::Str;
 use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 use klamm_protocol::messages::describe_producers_response::ProducerState;
@@ -12,6 +10,7 @@ use super::{End, code, committed, end, produce, script_for, start, transactional
 use crate::adoption::{LOG, copy_of, start as adopt};
 use crate::harness::{Client, batch, name_of};
 use crate::kafka_metadata::remove_guards;
+use crate::support::eventually;
 
 async fn producers(client: &mut Client, (name, index): (&str, i32)) -> Vec<ProducerState> {
     let topic =
@@ -132,16 +131,12 @@ async fn a_transaction_that_kafka_left_open_is_aborted_where_its_time_is_over() 
         node.attach(theirs);
         let mut client = Client::over(ours);
         let open = ("open-transaction", 0);
-        let aborted = async {
-            loop {
-                match committed(&mut client, open).await {
-                    (stable, high_watermark, aborted) if stable == high_watermark => return aborted,
-                    (stable, ..) => assert_eq!(stable, 0, "{directory}: it begins there"),
-                }
-                tokio::task::yield_now().await;
-            }
-        };
-        let aborted = tokio::time::timeout(Duration::from_secs(60), aborted).await.expect(directory);
+        let aborted = eventually(directory, async || {
+            let (stable, high_watermark, aborted) = committed(&mut client, open).await;
+            assert!(stable == high_watermark || stable == 0, "{directory}: it begins at 0, not {stable}");
+            (stable == high_watermark).then_some(aborted)
+        })
+        .await;
         let [(producer_id, 0)] = &aborted[..] else { panic!("{directory}: {aborted:?}") };
         let left = producers(&mut client, open).await;
         let state = left.iter().find(|state| state.producer_id == *producer_id).unwrap();

@@ -14,6 +14,7 @@ use klamm_types::Uuid;
 
 use super::{End, Script, end, script_for, start};
 use crate::harness::{Client, TestBroker, name_of};
+use crate::support::eventually;
 
 const OFFSETS: (&str, i32) = ("__consumer_offsets", 0);
 
@@ -112,9 +113,10 @@ async fn pending_offsets_are_still_pending_after_a_restart() {
     let script = script_for(&broker);
     let mut client = broker.connect();
     find(&mut client).await;
-    while fetch(&mut client, true).await.1 == "COORDINATOR_LOAD_IN_PROGRESS" {
-        tokio::task::yield_now().await;
-    }
+    eventually("the coordinator is loaded", async || {
+        fetch(&mut client, true).await.1 != "COORDINATOR_LOAD_IN_PROGRESS"
+    })
+    .await;
     assert_eq!(fetch(&mut client, true).await, (-1, "UNSTABLE_OFFSET_COMMIT"));
     assert_eq!(commit(&mut client, 5, &request((7, 0), id, 11)).await, "NONE");
     assert_eq!(script.asked(), [], "the transaction has offsets here already");
@@ -129,9 +131,7 @@ async fn a_commit_whose_transaction_is_over_is_refused_and_the_group_goes_on() {
     let mut coordinator = broker.connect();
     script.close();
     client.send(5, &request((7, 0), id, 10)).await;
-    while script.asked().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the verification is requested", async || !script.asked().is_empty()).await;
     assert_eq!(end(&mut coordinator, End::of((7, 1), false), OFFSETS).await, "NONE");
     script.open();
     let response = client.receive::<TxnOffsetCommitRequest>().await;

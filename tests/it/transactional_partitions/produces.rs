@@ -5,6 +5,7 @@ use klamm_protocol::messages::produce_request::ProduceRequest;
 
 use super::{End, code, committed, end, in_transaction, produce, start, transactional};
 use crate::harness::{TestBroker, batch, produce_request};
+use crate::support::eventually;
 
 #[tokio::test]
 async fn the_first_batch_of_each_transaction_is_verified_in_every_version() {
@@ -94,9 +95,7 @@ async fn a_batch_that_waits_keeps_its_place_and_others_go_by() {
     }
     client.send(12, &produce_request("t", 1, -1, batch([&b"by"[..]]))).await;
     let mut other = broker.connect();
-    while other.read_all("t", 1).await.is_empty() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the other partition is written", async || !other.read_all("t", 1).await.is_empty()).await;
     assert!(other.read_all("t", 0).await.is_empty(), "nothing came before its verification");
     script.open();
     for offset in 0..5 {
@@ -116,9 +115,7 @@ async fn kafka_14402_a_batch_that_its_transactions_marker_overtakes_opens_no_oth
     let mut coordinator = broker.connect();
     script.close();
     client.send(11, &in_transaction(0, transactional((7, 0), 0, "late"))).await;
-    while script.asked().is_empty() {
-        tokio::task::yield_now().await;
-    }
+    eventually("the verification is requested", async || !script.asked().is_empty()).await;
     assert_eq!(end(&mut coordinator, End::of((7, 0), false), ("t", 0)).await, "NONE");
     script.open();
     let response = client.receive::<ProduceRequest>().await;
