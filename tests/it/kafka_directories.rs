@@ -1,22 +1,18 @@
-//! Directories that Apache Kafka wrote: taken over whole, or refused before a byte is touched. And those that earlier
-//! versions of klamm wrote: opened whole.
+//! Directories that Apache Kafka wrote: taken over whole, or refused before a byte is touched.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
 
 use klamm_metadata::snapshot::{SnapshotHead, SnapshotId, SnapshotWriter};
 use klamm_metadata::{ConfigResource, MetadataRecord};
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
 use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialRecord;
-use tempfile::TempDir;
 
 use crate::adoption::{LOG, copy_of, records, refused, start, state_of};
 use crate::kafka_metadata::{append_batch, image_of, values};
-use crate::quorum_nodes::nodes::Nodes;
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{Said, klamm, run};
 
 const FORMATTED_WITH: &str = "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint";
 
@@ -165,84 +161,4 @@ async fn a_directory_that_kafka_4_4_formatted_and_never_started_begins_with_what
     ];
     assert_eq!(*image.features(), BTreeMap::from(levels.map(|(name, level)| (name.to_owned(), level))));
     assert!(image.configs(&ConfigResource::cluster_default()).contains_key("min.insync.replicas"));
-}
-
-/// Unpacks directories that klamm 2991e4f wrote.
-fn released(names: &[&str]) -> TempDir {
-    unpack(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/released/2991e4f.tar.zst"), names)
-}
-
-pub fn unpack(archive: &Path, names: &[&str]) -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    tar.args(["-x", "-C"]).arg(folder.path()).args(names).stdin(Stdio::piped());
-    let mut tar = tar.spawn().unwrap();
-    zstd::stream::copy_decode(fs::File::open(archive).unwrap(), tar.stdin.take().unwrap()).unwrap();
-    assert!(tar.wait().unwrap().success());
-    folder
-}
-
-/// Every record and setting that was acknowledged is there.
-pub fn has_the_records(name: &str, klamm: impl Fn(&[&str]) -> String) {
-    let mut seen = BTreeSet::new();
-    for line in klamm(&["consume", "plain", "-e", "-f", "%k %H %s\\n"]).lines() {
-        let number: i64 = line.split([' ', '-']).nth(2).unwrap().parse().unwrap();
-        assert_eq!(line, format!("k{} 1 {number}-{}", number % 997, number * 7_919), "{name}");
-        assert!(seen.insert(number), "{name}: {line} is listed twice");
-    }
-    assert!(seen.into_iter().eq(1..=60_000), "{name}");
-    assert!(numbers(klamm(&["consume", "squeezed", "-e"])).into_iter().eq(1..=20_000), "{name}");
-    let newest = klamm(&["consume", "newest", "-e", "-f", "%k %s\\n"]);
-    let newest: BTreeMap<&str, &str> = newest.lines().filter_map(|line| line.split_once(' ')).collect();
-    assert_eq!(newest.len(), 300, "{name}");
-    assert!(newest.iter().all(|(key, value)| value.strip_prefix("4-") == key.strip_prefix('k')), "{name}");
-    let trimmed = numbers(klamm(&["consume", "trimmed", "-e"]));
-    assert!(trimmed.ends_with(&(124..=500).collect::<Vec<_>>()), "{name}");
-    assert!(klamm(&["configs", "get", "topic:newest", "cleanup.policy"]).contains("compact"), "{name}");
-}
-
-fn numbers(output: impl AsRef<str>) -> Vec<i64> {
-    output.as_ref().lines().map(|line| line.parse().unwrap()).collect()
-}
-
-/// So is where groups had come to.
-pub fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
-    has_the_records(name, &klamm);
-    // Each group reads what it had not, and nothing twice.
-    let half = klamm(&["consume", "plain", "-e", "-g", "half"]);
-    let different: BTreeSet<&str> = half.lines().collect();
-    assert_eq!((half.lines().count(), different.len()), (30_000, 30_000), "{name}");
-    let new = numbers(klamm(&["consume", "squeezed", "-e", "-g", "new", "-X", "group.protocol=consumer"]));
-    assert!(new.into_iter().eq(7_001..=20_000), "{name}");
-}
-
-#[test]
-fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
-    for name in ["stopped", "killed"] {
-        let folder = released(&[name]);
-        let dir = tempfile::tempdir().unwrap();
-        fs::rename(folder.path().join(name), dir.path()).unwrap();
-        let serving = Serving::on(dir, &["--set", "log.retention.ms=-1"]);
-        is_whole(name, |arguments| serving.ask(arguments).well());
-    }
-}
-
-#[test]
-fn the_nodes_of_an_earlier_version_are_a_cluster_again() {
-    serves_as_a_cluster(&released(&["n1", "n2", "n3"]));
-}
-
-/// The directories `n1` to `n3` in `folder`.
-pub fn serves_as_a_cluster(folder: &TempDir) {
-    static FIXED_PORTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
-    let _alone = FIXED_PORTS.lock();
-    let mut nodes = Nodes::none();
-    // Where their log says that the voters are.
-    nodes.controllers = vec![17_931, 17_932, 17_933];
-    for id in 1..=3 {
-        let place = nodes.add(id, &["--set", "log.retention.ms=-1"]);
-        fs::rename(folder.path().join(format!("n{id}")), nodes.dir(place)).unwrap();
-    }
-    nodes.start_all();
-    is_whole("n1 to n3", |arguments| nodes.done(arguments, ""));
 }

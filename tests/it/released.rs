@@ -1,27 +1,30 @@
-//! The directories that released versions wrote open whole. The archives lie beside the repository, in
-//! `../shared/released/`, whose README says what they hold; without them these tests say that they are skipped.
+//! The directories that released versions wrote open whole. `testdata/released/README.md` says what they hold.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::kafka_directories::{has_the_records, is_whole, serves_as_a_cluster, unpack};
 use crate::ports::closed_port;
-use crate::support::{Serving, klamm, run};
+use crate::quorum_nodes::nodes::Nodes;
+use crate::support::{Serving, klamm, run, run_with_input};
 
-/// The directories in an archive; `None` where it is not there.
-fn released(archive: &str, names: &[&str]) -> Option<TempDir> {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared/released").join(archive);
-    if !archive.exists() {
-        // Not by eprintln, whose output is hidden when a test passes.
-        let skipped = format!("skipped: {} is not there\n", archive.display());
-        std::io::stderr().write_all(skipped.as_bytes()).unwrap();
-        return None;
-    }
-    Some(unpack(&archive, names))
+const KEEP_EVERYTHING: [&str; 4] =
+    ["--set", "log.retention.ms=-1", "--set", "offsets.retention.minutes=30000000"];
+
+/// Unpacks these directories of an archive.
+fn released(archive: &str, names: &[&str]) -> TempDir {
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/released").join(archive);
+    let folder = tempfile::tempdir().unwrap();
+    let mut tar = Command::new("tar");
+    tar.args(["-x", "-C"]).arg(folder.path()).args(names).stdin(Stdio::piped());
+    let mut tar = tar.spawn().unwrap();
+    zstd::stream::copy_decode(fs::File::open(archive).unwrap(), tar.stdin.take().unwrap()).unwrap();
+    assert!(tar.wait().unwrap().success());
+    folder
 }
 
 fn take(folder: &TempDir, name: &str) -> TempDir {
@@ -37,9 +40,74 @@ fn read(dir: &Path, arguments: &[&str]) -> String {
     said.well()
 }
 
+/// Every record and setting that was acknowledged is there.
+fn has_the_records(name: &str, klamm: impl Fn(&[&str]) -> String) {
+    let mut seen = BTreeSet::new();
+    for line in klamm(&["consume", "plain", "-e", "-f", "%k %H %s\\n"]).lines() {
+        let number: i64 = line.split([' ', '-']).nth(2).unwrap().parse().unwrap();
+        assert_eq!(line, format!("k{} 1 {number}-{}", number % 997, number * 7_919), "{name}");
+        assert!(seen.insert(number), "{name}: {line} is listed twice");
+    }
+    assert!(seen.into_iter().eq(1..=60_000), "{name}");
+    assert!(numbers(klamm(&["consume", "squeezed", "-e"])).into_iter().eq(1..=20_000), "{name}");
+    let newest = klamm(&["consume", "newest", "-e", "-f", "%k %s\\n"]);
+    let newest: BTreeMap<&str, &str> = newest.lines().filter_map(|line| line.split_once(' ')).collect();
+    assert_eq!(newest.len(), 300, "{name}");
+    assert!(newest.iter().all(|(key, value)| value.strip_prefix("4-") == key.strip_prefix('k')), "{name}");
+    let trimmed = numbers(klamm(&["consume", "trimmed", "-e"]));
+    assert!(trimmed.ends_with(&(124..=500).collect::<Vec<_>>()), "{name}");
+    assert!(klamm(&["configs", "get", "topic:newest", "cleanup.policy"]).contains("compact"), "{name}");
+}
+
+fn numbers(output: impl AsRef<str>) -> Vec<i64> {
+    output.as_ref().lines().map(|line| line.parse().unwrap()).collect()
+}
+
+/// So is where groups had come to.
+fn is_whole(name: &str, klamm: impl Fn(&[&str]) -> String) {
+    has_the_records(name, &klamm);
+    // Each group reads what it had not, and nothing twice.
+    let half = klamm(&["consume", "plain", "-e", "-g", "half"]);
+    let different: BTreeSet<&str> = half.lines().collect();
+    assert_eq!((half.lines().count(), different.len()), (30_000, 30_000), "{name}");
+    let new = numbers(klamm(&["consume", "squeezed", "-e", "-g", "new", "-X", "group.protocol=consumer"]));
+    assert!(new.into_iter().eq(7_001..=20_000), "{name}");
+}
+
+#[test]
+fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
+    for name in ["stopped", "killed"] {
+        let folder = released("2991e4f.tar.zst", &[name]);
+        let dir = tempfile::tempdir().unwrap();
+        fs::rename(folder.path().join(name), dir.path()).unwrap();
+        let serving = Serving::on(dir, &["--set", "log.retention.ms=-1"]);
+        is_whole(name, |arguments| serving.ask(arguments).well());
+    }
+}
+
+#[test]
+fn the_nodes_of_an_earlier_version_are_a_cluster_again() {
+    serves_as_a_cluster(&released("2991e4f.tar.zst", &["n1", "n2", "n3"]));
+}
+
+/// The directories `n1` to `n3` in `folder`.
+fn serves_as_a_cluster(folder: &TempDir) {
+    static FIXED_PORTS: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+    let _alone = FIXED_PORTS.lock();
+    let mut nodes = Nodes::none();
+    // Where their log says that the voters are.
+    nodes.controllers = vec![17_931, 17_932, 17_933];
+    for id in 1..=3 {
+        let place = nodes.add(id, &["--set", "log.retention.ms=-1"]);
+        fs::rename(folder.path().join(format!("n{id}")), nodes.dir(place)).unwrap();
+    }
+    nodes.start_all();
+    is_whole("n1 to n3", |arguments| nodes.done(arguments, ""));
+}
+
 #[test]
 fn a_node_of_the_first_release_opens_whole_stopped_or_killed() {
-    let Some(folder) = released("2991e4f.tar.zst", &["stopped", "killed"]) else { return };
+    let folder = released("2991e4f.tar.zst", &["stopped", "killed"]);
     for name in ["stopped", "killed"] {
         let dir = take(&folder, name);
         has_the_records(name, |arguments| read(dir.path(), arguments));
@@ -50,9 +118,7 @@ fn a_node_of_the_first_release_opens_whole_stopped_or_killed() {
 
 #[test]
 fn the_cluster_of_the_first_release_opens_whole() {
-    if let Some(folder) = released("2991e4f.tar.zst", &["n1", "n2", "n3"]) {
-        serves_as_a_cluster(&folder);
-    }
+    serves_as_a_cluster(&released("2991e4f.tar.zst", &["n1", "n2", "n3"]));
 }
 
 fn lines(numbers: impl Iterator<Item = i64>) -> String {
@@ -94,7 +160,7 @@ fn has_the_ids_and_guids(registry: &str) {
 
 #[test]
 fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
-    let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
+    let folder = released("22ff160.tar.zst", &["parts"]);
     let registry = closed_port();
     let serving = Serving::on(
         take(&folder, "parts"),
@@ -112,7 +178,7 @@ fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
 
 #[test]
 fn the_node_of_the_second_release_opens_whole() {
-    let Some(folder) = released("22ff160.tar.zst", &["parts"]) else { return };
+    let folder = released("22ff160.tar.zst", &["parts"]);
     let dir = take(&folder, "parts");
     has_the_parts(|arguments| read(dir.path(), arguments));
     let login = closed_port();
@@ -150,4 +216,56 @@ fn the_node_of_the_second_release_opens_whole() {
         "cat",
     ]));
     assert_eq!(jobs.well(), lines(13..=30));
+}
+
+/// A node of the third release.
+fn serve_copy(folder: &TempDir, name: &str) -> Serving {
+    Serving::on(take(folder, &format!("copies/{name}")), &KEEP_EVERYTHING)
+}
+
+/// The third release's source, with one record that its copies lack.
+fn source_that_went_on(folder: &TempDir) -> Serving {
+    let source = serve_copy(folder, "source");
+    run_with_input(klamm().args(["produce", "ledger", "-b", source.address()]), "51\n").well();
+    source
+}
+
+#[track_caller]
+fn assert_is_copy(copy: &Serving, source: &Serving) {
+    for (topic, count) in [("events", 500), ("ledger", 51), ("notes", 1)] {
+        let records = |broker: &Serving| -> BTreeSet<String> {
+            let format = "%p %o %T %k %s\\n";
+            broker.ask(&["consume", topic, "-e", "-f", format]).well().lines().map(str::to_owned).collect()
+        };
+        let copied = records(copy);
+        assert_eq!(copied.len(), count, "{topic}");
+        assert_eq!(copied, records(source), "{topic}");
+    }
+    assert_eq!(copy.ask(&["groups", "lag", "billing", "--json"]).json()[0]["current"], 20);
+}
+
+#[test]
+fn the_backup_of_the_third_release_continues_and_restores() {
+    let folder = released("1b70e7c9.tar.zst", &["copies"]);
+    let source = source_that_went_on(&folder);
+    let backup = folder.path().join("copies/backup");
+    let continued = source.ask(&["backup", backup.to_str().unwrap()]);
+    assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
+    assert_eq!(read(&backup, &["consume", "old.1.notes", "-e"]), "first\n");
+    let target = Serving::start(&KEEP_EVERYTHING);
+    target.ask(&["restore", backup.to_str().unwrap(), "--execute"]).well();
+    assert_is_copy(&target, &source);
+}
+
+#[test]
+fn the_mirror_of_the_third_release_continues_and_is_promoted() {
+    let folder = released("1b70e7c9.tar.zst", &["copies"]);
+    let source = source_that_went_on(&folder);
+    let standby = serve_copy(&folder, "standby");
+    let continued = standby.ask(&["mirror", "run", "--once", "--from", source.address()]);
+    assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
+    standby.ask(&["mirror", "promote", "--execute", "--from", source.address()]).well();
+    assert_is_copy(&standby, &source);
+    run_with_input(klamm().args(["produce", "ledger", "-b", standby.address()]), "52\n").well();
+    assert_eq!(standby.ask(&["consume", "ledger", "-e"]).well(), lines(1..=52));
 }
