@@ -88,7 +88,7 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
 }
 
 #[tokio::test]
-async fn limits_an_unknown_version_of_api_versions_is_answered_in_version_0() {
+async fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.stream.write_all(b"\0\0\0\x0b\0\x12\0\x63\0\0\0\x05\xff\xff\0").await.unwrap();
@@ -129,7 +129,7 @@ fn greeting() -> ApiVersionsRequest {
 }
 
 #[tokio::test]
-async fn limits_a_request_that_is_none_closes_its_connection_and_no_other() {
+async fn a_request_that_is_none_closes_its_connection_and_no_other() {
     let broker = TestBroker::start().await;
     let mut bystander = broker.connect();
     let bad: [&[u8]; 6] = [
@@ -403,7 +403,7 @@ async fn config_resources_are_listed_by_kind() {
 }
 
 #[tokio::test]
-async fn limits_topic_partitions_come_a_page_at_a_time() {
+async fn topic_partitions_come_a_page_at_a_time() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for (topic, partitions) in [("a", 3), ("b", 2), ("c", 1)] {
@@ -473,7 +473,7 @@ async fn the_cluster_its_directories_and_its_coordinators_are_described() {
 }
 
 #[tokio::test]
-async fn limits_names_that_would_leave_the_directory_are_refused() {
+async fn names_that_would_leave_the_directory_are_refused() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for name in ["../x", "a/b", "a\0b", ".", "..", "", &"x".repeat(250)] {

@@ -162,7 +162,7 @@ fn every_control_record_of_a_cluster_is_known() {
 }
 
 #[test]
-fn limits_no_flipped_bit_of_a_batch_of_kafkas_passes_the_crc() {
+fn no_flipped_bit_of_a_batch_of_kafkas_passes_the_crc() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("testdata/kafka/clean/codec-lz4-0/00000000000000000000.log");
     let log = fs::read(path).unwrap();

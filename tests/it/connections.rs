@@ -164,7 +164,7 @@ async fn a_client_that_is_held_back_has_its_answer_at_once_and_then_waits() {
 }
 
 #[tokio::test]
-async fn limits_no_more_requests_are_taken_than_may_be_unanswered() {
+async fn no_more_requests_are_taken_than_may_be_unanswered() {
     let fixture = fixture(Limits { unanswered_max: 3, ..Limits::default() });
     let mut stream = fixture.connect();
     let wire: Vec<u8> = (0..10).flat_map(|_| framed(b"wait----")).collect();
@@ -181,7 +181,7 @@ async fn limits_no_more_requests_are_taken_than_may_be_unanswered() {
 }
 
 #[tokio::test]
-async fn limits_large_frames_share_the_budget_and_all_get_through() {
+async fn large_frames_share_the_budget_and_all_get_through() {
     let fixture = fixture(Limits::default());
     let payload = vec![b'x'; 700_000];
     let clients = (0..6).map(|_| {
@@ -208,7 +208,7 @@ async fn limits_large_frames_share_the_budget_and_all_get_through() {
 }
 
 #[tokio::test]
-async fn limits_bytes_that_are_no_frame_close_that_connection_alone() {
+async fn bytes_that_are_no_frame_close_that_connection_alone() {
     let fixture = fixture(Limits::default());
     let mut bystander = fixture.connect();
     let tls_hello = [0x16, 0x03, 0x01, 0x02, 0x00, 0x01];
@@ -230,7 +230,7 @@ async fn limits_bytes_that_are_no_frame_close_that_connection_alone() {
 }
 
 #[tokio::test]
-async fn limits_half_a_frame_is_closed_in_time_however_slowly_it_grows() {
+async fn half_a_frame_is_closed_in_time_however_slowly_it_grows() {
     for rest_seconds in [0, 200] {
         let fixture = fixture(Limits::default());
         let mut slow = fixture.connect();
@@ -247,14 +247,14 @@ async fn limits_half_a_frame_is_closed_in_time_however_slowly_it_grows() {
 }
 
 #[tokio::test]
-async fn limits_a_connection_that_asks_nothing_is_closed_after_30_seconds() {
+async fn a_connection_that_asks_nothing_is_closed_after_30_seconds() {
     let fixture = fixture(Limits::default());
     let mut silent = fixture.connect();
     assert_eq!(fixture.closed_after(&mut silent).await, Duration::from_secs(30));
 }
 
 #[tokio::test]
-async fn limits_an_idle_connection_is_closed_after_connections_max_idle() {
+async fn an_idle_connection_is_closed_after_connections_max_idle() {
     let fixture = fixture(Limits::default());
     let mut idle = fixture.connect();
     idle.write_all(&framed(b"first---")).await.unwrap();
@@ -264,7 +264,7 @@ async fn limits_an_idle_connection_is_closed_after_connections_max_idle() {
 }
 
 #[tokio::test]
-async fn limits_an_address_beyond_its_quota_is_closed_at_once() {
+async fn an_address_beyond_its_quota_is_closed_at_once() {
     let fixture = fixture(Limits::default());
     let listener = Listener::bind("TEST", &ListenAddress::parse("127.0.0.1:0").unwrap(), 50).unwrap();
     let address = listener.address().to_string();

@@ -275,7 +275,7 @@ fn a_start_that_cannot_be_says_what_is_in_the_way() {
 }
 
 #[test]
-fn limits_a_tls_hello_on_a_plain_port_costs_one_log_line() {
+fn a_tls_hello_on_a_plain_port_costs_one_log_line() {
     let folder = tempfile::tempdir().unwrap();
     let server =
         Serving::of(&mut serve_command(klamm(), &folder.path().join("data"), &["--listen", "127.0.0.1:0"]));

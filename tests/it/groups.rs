@@ -318,7 +318,7 @@ fn fetch_request(version: i16, group: &str, topic_id: Option<Uuid>) -> OffsetFet
 }
 
 #[tokio::test]
-async fn limits_group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
+async fn group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
     let broker = broker().await;
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
@@ -367,7 +367,7 @@ async fn limits_group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_e
 
 /// What does not fit into a record costs its sender an answer, and nobody whose group lives in the same partition.
 #[tokio::test]
-async fn limits_a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
+async fn a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else() {
     let settings = [("group.initial.rebalance.delay.ms", "0"), ("offsets.topic.num.partitions", "1")];
     let broker = TestBroker::with(1, &settings).await;
     let mut client = ready(&broker).await;

@@ -92,7 +92,7 @@ fn cve_2022_34917_no_request_of_one_length_field_takes_more_than_its_frame_allow
 }
 
 #[test]
-fn limits_a_frame_full_of_the_smallest_elements_stays_within_its_allowance() {
+fn a_frame_full_of_the_smallest_elements_stays_within_its_allowance() {
     // A megabyte of topics that are four bytes each on the wire and many times that in memory.
     let count = 250_000u32;
     let mut frame = Vec::new();
@@ -142,7 +142,7 @@ fn no_array_has_more_than_a_million_elements_and_no_struct_more_than_10_000_tagg
 }
 
 #[test]
-fn limits_negative_and_largest_sizes_are_refused() {
+fn negative_and_largest_sizes_are_refused() {
     for length in [i32::MIN, -2] {
         assert_eq!(
             fault_of::<MetadataRequest>(&length.to_be_bytes(), 1),
@@ -157,7 +157,7 @@ fn limits_negative_and_largest_sizes_are_refused() {
 }
 
 #[test]
-fn limits_text_over_32767_bytes_is_refused_as_kafka_refuses_it() {
+fn text_over_32767_bytes_is_refused_as_kafka_refuses_it() {
     let mut frame = b"\x81\x80\x02".to_vec();
     frame.extend(std::iter::repeat_n(b'a', 32768));
     frame.extend_from_slice(b"\x01\0");
@@ -168,7 +168,7 @@ fn limits_text_over_32767_bytes_is_refused_as_kafka_refuses_it() {
 }
 
 #[test]
-fn limits_duplicate_tags_are_refused() {
+fn duplicate_tags_are_refused() {
     assert_eq!(
         fault_of::<ApiVersionsRequest>(b"\x01\x01\x02\x07\x01\xaa\x07\x01\xaa", 3),
         DecodeFault::TagOrder { tag: 7, previous: 7 }
@@ -180,7 +180,7 @@ fn limits_duplicate_tags_are_refused() {
 }
 
 #[test]
-fn limits_unsorted_tags_are_refused() {
+fn unsorted_tags_are_refused() {
     assert_eq!(
         fault_of::<ApiVersionsRequest>(b"\x01\x01\x02\x09\x00\x08\x00", 3),
         DecodeFault::TagOrder { tag: 8, previous: 9 }
@@ -188,7 +188,7 @@ fn limits_unsorted_tags_are_refused() {
 }
 
 #[test]
-fn limits_a_tag_length_past_the_end_is_refused() {
+fn a_tag_length_past_the_end_is_refused() {
     let past_the_end = fault_of::<ApiVersionsRequest>(b"\x01\x01\x01\x07\x05\xaa", 3);
     assert_eq!(past_the_end, DecodeFault::LengthBeyondEnd { field: "tagged field", claimed: 5, left: 1 });
     // More tagged fields than there are bytes.
@@ -199,7 +199,7 @@ fn limits_a_tag_length_past_the_end_is_refused() {
 }
 
 #[test]
-fn limits_a_tagged_field_is_as_long_as_it_says() {
+fn a_tagged_field_is_as_long_as_it_says() {
     let mut fetch = vec![0; 3 * 4 + 1 + 4 + 4];
     let shorter = [fetch.as_slice(), b"\x01\x01\x01\x01\x00\x03\x02ab"].concat();
     assert_eq!(fault_of::<FetchRequest>(&shorter, 15), DecodeFault::TagSize { tag: 0, left: 1 });
@@ -212,7 +212,7 @@ fn limits_a_tagged_field_is_as_long_as_it_says() {
 }
 
 #[test]
-fn limits_text_that_is_not_utf8_is_refused() {
+fn text_that_is_not_utf8_is_refused() {
     assert_eq!(
         fault_of::<SaslHandshakeRequest>(b"\0\x02\xc3\x28", 1),
         DecodeFault::NotUtf8 { field: "mechanism" }
@@ -224,7 +224,7 @@ fn limits_text_that_is_not_utf8_is_refused() {
 }
 
 #[test]
-fn limits_null_where_none_is_allowed_is_refused() {
+fn null_where_none_is_allowed_is_refused() {
     assert_eq!(fault_of::<SaslHandshakeRequest>(b"\xff\xff", 1), DecodeFault::Null { field: "mechanism" });
     // Topics may be null from version 1 on, names from version 10 on: the oracle takes a null name in 9.
     assert_eq!(fault_of::<MetadataRequest>(b"\xff\xff\xff\xff", 0), DecodeFault::Null { field: "topics" });
@@ -236,12 +236,12 @@ fn limits_null_where_none_is_allowed_is_refused() {
 }
 
 #[test]
-fn limits_a_number_that_does_not_end_is_refused() {
+fn a_number_that_does_not_end_is_refused() {
     assert_eq!(fault_of::<MetadataRequest>(b"\x80\x80\x80\x80\x80\x80\x01", 9), DecodeFault::InvalidVarint);
 }
 
 #[test]
-fn limits_half_a_message_is_refused_wherever_it_is_cut() {
+fn half_a_message_is_refused_wherever_it_is_cut() {
     for vector in vectors().iter().filter(|vector| vector.body.len() < 200) {
         for length in 0..vector.body.len() {
             let half = vector.body.slice(..length);
@@ -258,7 +258,7 @@ fn limits_half_a_message_is_refused_wherever_it_is_cut() {
 }
 
 #[test]
-fn limits_versions_that_do_not_exist_are_refused() {
+fn versions_that_do_not_exist_are_refused() {
     for entry in ALL.iter() {
         let versions = entry.schema.versions();
         for version in [i16::MIN, versions.start() - 1, versions.end() + 1, i16::MAX] {
@@ -272,7 +272,7 @@ fn limits_versions_that_do_not_exist_are_refused() {
 }
 
 #[test]
-fn limits_half_a_request_header_is_refused() {
+fn half_a_request_header_is_refused() {
     let frame = Bytes::from_static(b"\0\x12\0\x03\0\0\0\x01\0\x02ab\0");
     assert!(RequestHeader::decode(&mut Decoder::new(frame.clone())).is_ok());
     for length in 0..frame.len() {

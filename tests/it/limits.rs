@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::harness::{TestBroker, batch, name_of, produce_request};
 
 #[tokio::test]
-async fn limits_acks_other_than_all_one_and_none_are_refused() {
+async fn acks_other_than_all_one_and_none_are_refused() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
@@ -22,7 +22,7 @@ async fn limits_acks_other_than_all_one_and_none_are_refused() {
 }
 
 #[tokio::test]
-async fn limits_names_that_collide_in_metrics_are_refused() {
+async fn names_that_collide_in_metrics_are_refused() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("a.b_c", 1, &[]).await;
@@ -41,7 +41,7 @@ async fn limits_names_that_collide_in_metrics_are_refused() {
 
 /// The folder of such a topic looks like one on its way out, and must not be taken for one.
 #[tokio::test]
-async fn limits_a_topic_named_like_a_deleted_one_lives_on() {
+async fn a_topic_named_like_a_deleted_one_lives_on() {
     let mut broker = TestBroker::start().await;
     let hex = "0123456789abcdef0123456789abcdef";
     let names = [format!("x-0.{hex}-delete"), format!("x.{}-delete", Uuid([1; 16])), "x-0-stray".to_owned()];

@@ -30,7 +30,6 @@ mod dump_segment;
 mod every_message;
 mod exporter;
 mod failed_directories;
-mod failures;
 mod fetches;
 mod follower_duties;
 mod golden;

@@ -113,7 +113,7 @@ async fn a_bad_batch_among_those_read_together_costs_the_others_nothing() {
 }
 
 #[tokio::test]
-async fn limits_each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
+async fn each_kind_of_bad_batch_gets_the_error_that_kafka_gives() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;

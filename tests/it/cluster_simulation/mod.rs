@@ -126,38 +126,38 @@ fn survive(kinds: &'static [usize]) {
 }
 
 #[test]
-fn redpanda_21_10_1_pauses_kills_and_moves_lose_double_and_reorder_nothing() {
+fn pauses_kills_and_moves_lose_double_and_reorder_nothing() {
     survive(&[PAUSE, KILL, MOVE]);
 }
 
 #[test]
-fn nats_2_12_1_b_what_one_node_has_not_synced_is_lost_while_others_pause() {
+fn what_one_node_has_not_synced_is_lost_while_others_pause() {
     survive(&[CUT_POWER_AMONG_PAUSED]);
 }
 
 #[test]
-fn system_replication_test_bounces_in_order_and_by_force_lose_nothing() {
+fn bounces_in_order_and_by_force_lose_nothing() {
     survive(&[STOP, KILL]);
 }
 
 #[test]
-fn system_reassign_partitions_test_replicas_move_while_nodes_are_bounced() {
+fn replicas_move_while_nodes_are_bounced() {
     survive(&[MOVE, MOVE, STOP, KILL]);
 }
 
 #[test]
-fn system_round_trip_fault_test_cuts_pauses_and_latency_lose_nothing() {
+fn cuts_pauses_and_latency_lose_nothing() {
     survive(&[CUT_NETWORK, MEND_NETWORK, PAUSE, SLOW]);
 }
 
 #[test]
-fn system_trogdor_faults_stopped_processes_and_failing_disks_lose_nothing() {
+fn stopped_processes_and_failing_disks_lose_nothing() {
     survive(&[PAUSE, FAIL_DISK]);
 }
 
 /// The tests above show something only if the network does what it is told.
 #[test]
-fn system_network_degrade_test_a_cut_link_carries_nothing_and_a_slow_node_is_late() {
+fn a_cut_link_carries_nothing_and_a_slow_node_is_late() {
     const MESSAGES: usize = 1_000;
     let mut world = World::new(1, &config(), None, false);
     world.cut[0] = 1 << 1;

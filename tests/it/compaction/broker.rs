@@ -61,7 +61,7 @@ async fn set(client: &mut Client, topic: &str, name: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn system_log_compaction_test_a_broker_cleans_and_goes_on_after_a_restart() {
+async fn a_broker_cleans_and_goes_on_after_a_restart() {
     let mut broker = TestBroker::with(1, &EAGER).await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &SMALL).await;

@@ -107,7 +107,7 @@ fn recorded() -> (Expected, Vec<CrashPoint>) {
 }
 
 #[test]
-fn system_log_compaction_test_a_round_killed_at_any_call_leaves_the_log_as_it_was() {
+fn a_round_killed_at_any_call_leaves_the_log_as_it_was() {
     let (expected, moments) = recorded();
     assert!(moments.len() > 60, "{} calls were cut at", moments.len());
     for moment in moments {
@@ -120,7 +120,7 @@ fn system_log_compaction_test_a_round_killed_at_any_call_leaves_the_log_as_it_wa
 }
 
 #[test]
-fn system_log_compaction_test_a_power_cut_at_any_call_leaves_the_log_as_it_was() {
+fn a_power_cut_at_any_call_leaves_the_log_as_it_was() {
     let (expected, moments) = recorded();
     let seeds = seeds(1) as u64;
     for (index, moment) in moments.iter().enumerate() {

@@ -335,7 +335,7 @@ fn state(id: i64, base_sequence: i32, is_transactional: bool) -> ProducerState {
 }
 
 #[test]
-fn system_log_compaction_test_random_workloads_leave_what_a_plain_map_holds() {
+fn random_workloads_leave_what_a_plain_map_holds() {
     let mut seed = Random::new().seed;
     for _ in 0..seeds(SEEDS) {
         seed = seed.wrapping_add(0x9e37_79b9);

@@ -58,7 +58,7 @@ async fn topics_are_refused_with_kafkas_codes() {
 }
 
 #[tokio::test]
-async fn limits_topic_names_that_could_reach_beyond_their_folder_are_refused() {
+async fn topic_names_that_could_reach_beyond_their_folder_are_refused() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
     let long = "x".repeat(250);

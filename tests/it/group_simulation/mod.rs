@@ -594,7 +594,7 @@ fn number(name: &str, otherwise: u64) -> u64 {
 }
 
 #[test]
-fn system_consumer_test_rebalances_under_bounces_give_each_partition_one_owner_and_converge() {
+fn rebalances_under_bounces_give_each_partition_one_owner_and_converge() {
     let first = number("KLAMM_SEED", 0);
     let mut all = Tally::default();
     let seeds = number("KLAMM_SIMULATION_SEEDS", 40);

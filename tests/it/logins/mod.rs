@@ -85,7 +85,7 @@ async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
 }
 
 #[tokio::test]
-async fn limits_failed_authentication_delay_holds_the_refusal_back() {
+async fn failed_authentication_delay_holds_the_refusal_back() {
     let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "700")]).await;
     let mut client = door.raw().await;
     client.ask(1, &by("PLAIN")).await;
@@ -106,7 +106,7 @@ async fn limits_failed_authentication_delay_holds_the_refusal_back() {
 }
 
 #[tokio::test]
-async fn limits_before_auth_nothing_is_served_but_api_versions_and_the_login() {
+async fn before_auth_nothing_is_served_but_api_versions_and_the_login() {
     let door = Door::with_passwords(&[]).await;
     let mut client = door.raw().await;
     let versions = client.ask(3, &hello()).await;
@@ -125,7 +125,7 @@ async fn limits_before_auth_nothing_is_served_but_api_versions_and_the_login() {
 }
 
 #[tokio::test]
-async fn limits_sasl_receive_size_ends_a_stranger_at_four_bytes() {
+async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
     let door = Door::with_passwords(&[]).await;
     let mut client = door.raw().await;
     client.stream.write_all(&(512_i32 * 1024 + 1).to_be_bytes()).await.unwrap();

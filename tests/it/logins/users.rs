@@ -29,7 +29,7 @@ fn deletion(name: &str, mechanism: i8) -> ScramCredentialDeletion {
 }
 
 #[tokio::test]
-async fn limits_scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_kafka() {
+async fn scram_iterations_and_everything_else_of_a_credential_are_checked_as_by_kafka() {
     let door = Door::with_passwords(&[]).await;
     let answers = door.alter(
         vec![

@@ -90,7 +90,7 @@ fn survivals(moment: u64, seeds: u64) -> Vec<Survival> {
 }
 
 #[test]
-fn nats_2_12_1_a_every_workload_keeps_its_promises_through_a_power_cut_at_every_call() {
+fn every_workload_keeps_its_promises_through_a_power_cut_at_every_call() {
     let mut count = Count::default();
     for (name, workload) in workloads::ALL {
         let mut run = Run::new(workloads::setup_of(name));

@@ -60,7 +60,7 @@ fn a_quorum_in_fair_weather_agrees() {
 }
 
 #[test]
-fn system_raft_event_simulation_test_a_quorum_survives_crashes_cuts_and_failing_disks() {
+fn a_quorum_survives_crashes_cuts_and_failing_disks() {
     runs(Weather { loss: 20, faults: 20, changes: false });
 }
 
@@ -128,7 +128,7 @@ fn kip_853_a_voter_that_lost_its_directory_gets_its_place_back() {
 }
 
 #[test]
-fn system_quorum_reconfiguration_test_a_controller_is_added_and_the_active_one_removed_under_load() {
+fn a_controller_is_added_and_the_active_one_removed_under_load() {
     for seed in 0..20 {
         let mut world = calm_quorum(seed, 3, 1);
         world.change_voters(3);
@@ -159,7 +159,7 @@ fn kip_1186_a_controller_asks_for_its_vote_where_it_is_told_to() {
 
 /// While all is well nobody who is no voter brings the quorum into another epoch.
 #[test]
-fn limits_a_stranger_who_claims_to_lead_or_to_stand_is_not_heard() {
+fn a_stranger_who_claims_to_lead_or_to_stand_is_not_heard() {
     for seed in 0..5 {
         let mut world = calm_quorum(seed, 3, 0);
         let (leaders, epochs) = (world.leaders(), world.epochs());

@@ -49,8 +49,7 @@ async fn produced(nodes: &Nodes, index: usize, topic: &str, acks: i16, timeout_m
 }
 
 #[tokio::test]
-async fn system_truncation_test_only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_notices()
-{
+async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_notices() {
     let (mut nodes, fourth, fifth) = five();
     let loose = ["--config", "unclean.leader.election.enable=true"];
     for (topic, settings) in [("strict", &[][..]), ("loose", &loose)] {

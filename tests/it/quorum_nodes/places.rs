@@ -85,7 +85,7 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
 }
 
 #[tokio::test]
-async fn system_log_dir_failure_test_a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more() {
+async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more() {
     let mut nodes = Nodes::none();
     let first = tempfile::tempdir().unwrap();
     let first = first.path().join("first");

@@ -41,8 +41,7 @@ fn assert_same_bytes(nodes: &Nodes, topic: &str) {
 }
 
 #[tokio::test]
-async fn system_replication_replica_failure_test_records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_same_bytes()
- {
+async fn records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_same_bytes() {
     let mut nodes = Nodes::start();
     let made = ["topics", "create", "kept", "-p", "3", "-r", "3", "--config", "min.insync.replicas=2"];
     nodes.done(&made, "");

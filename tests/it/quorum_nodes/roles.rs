@@ -124,7 +124,7 @@ fn a_new_node_that_is_not_told_its_cluster_does_not_start_and_writes_nothing() {
 }
 
 #[tokio::test]
-async fn system_snapshot_test_who_is_far_behind_takes_a_snapshot_over_the_wire() {
+async fn who_is_far_behind_takes_a_snapshot_over_the_wire() {
     // Snapshots every few records, and nothing kept behind them.
     let mut arguments = Vec::new();
     for setting in [

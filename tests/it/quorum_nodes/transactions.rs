@@ -146,7 +146,7 @@ fn records(nodes: &Nodes, topic: &str) -> Vec<Vec<String>> {
 }
 
 #[tokio::test]
-async fn system_group_mode_transactions_test_copies_are_whole_single_and_in_order_over_bounces() {
+async fn copies_are_whole_single_and_in_order_over_bounces() {
     let short = [
         "broker.session.timeout.ms=3000",
         "broker.heartbeat.interval.ms=500",

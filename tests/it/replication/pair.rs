@@ -305,7 +305,7 @@ fn kafka_18723_corrupt_bytes_are_refused_and_never_stored() {
 
 /// What lies before the CRC and the format's version is no part of what it covers.
 #[test]
-fn nats_2_12_1_c_bit_flips_and_truncation_in_the_leaders_files_never_spread() {
+fn bit_flips_and_truncation_in_the_leaders_files_never_spread() {
     const COVERED_FROM: usize = 16;
     for seed in 0..100 {
         let mut random = crate::random::Random::from_seed(seed);

@@ -196,7 +196,7 @@ async fn a_client_without_tls_is_named_as_such() {
 }
 
 #[tokio::test]
-async fn limits_a_handshake_that_does_not_end_is_closed_in_time() {
+async fn a_handshake_that_does_not_end_is_closed_in_time() {
     let authority = Authority::new("authority");
     let clock = ManualClock::new(0);
     let (_gate, address) =
@@ -219,7 +219,7 @@ async fn limits_a_handshake_that_does_not_end_is_closed_in_time() {
 }
 
 #[tokio::test]
-async fn limits_damage_within_tls_costs_its_own_connection_alone() {
+async fn damage_within_tls_costs_its_own_connection_alone() {
     let authority = Authority::new("authority");
     let (_gate, address) = mirror(&config(&authority.issue("broker", HOSTS), &[]), SystemClock::new());
     let connector = client(&authority, &[&rustls::version::TLS13], None);
@@ -257,7 +257,7 @@ async fn a_listener_whose_certificate_cannot_be_used_does_not_start() {
 }
 
 #[tokio::test]
-async fn limits_a_tls_port_counts_its_connections_from_the_first_byte() {
+async fn a_tls_port_counts_its_connections_from_the_first_byte() {
     let authority = Authority::new("authority");
     let (gate, address) = mirror(&config(&authority.issue("broker", HOSTS), &[]), ManualClock::new(0));
     let address: SocketAddr = address.parse().unwrap();
