@@ -1,6 +1,6 @@
 //! What the targets share: the property that message targets check, pieces, and limits that fit libFuzzer's.
 
-#[path = "../../tests/it/every_message.rs"]
+#[path = "../../tests/it/support/every_message.rs"]
 pub mod every_message;
 #[cfg(feature = "schemas")]
 pub mod schemas;

@@ -4,7 +4,7 @@
 //! output: &mut Output) -> anyhow::Result<Exit>`; [`Command`] lists them all and [`Command::run`] calls them. Data goes
 //! through [`Output`] to stdout, and messages go through it to stderr. Nothing else in klamm prints.
 //!
-//! `man/` and `completions/` are generated from this tree; `tests/it/manual.rs` fails when they are stale.
+//! `man/` and `completions/` are generated from this tree; `tests/it/repository/manual.rs` fails when they are stale.
 
 pub mod completion;
 mod embedded;

@@ -29,7 +29,7 @@ sys.path.insert(0, str(HERE / "drivers"))
 T = TypeVar("T")
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 SMALL_JVM = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
-# A process claims a block of TCP ports by holding the UDP port of its first number, as tests/it/ports.rs does.
+# A process claims a block of TCP ports by holding the UDP port of its first number, as tests/it/support/ports.rs does.
 PORT_BLOCK = 10
 PORT_CLAIMS: list[contextlib.ExitStack] = []
 

@@ -1,13 +1,14 @@
-//! Storage from outside: whole logs and log directories on a real file system.
+//! Logs and log directories: their upkeep, their damage, and those that other programs and versions wrote.
 
-mod basics;
-mod directories;
-mod failed_syncs;
-pub mod hostile;
+pub mod adoption;
+mod compaction;
+mod damage;
+mod disks;
+mod failed_directories;
+mod follower_duties;
 mod kafka_directories;
-mod lifetime;
-mod model;
-mod old_formats;
-mod producers;
-mod shortcuts;
-mod world;
+mod log;
+pub mod moves;
+mod power_cuts;
+mod released;
+mod retention;

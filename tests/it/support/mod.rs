@@ -1,6 +1,13 @@
 //! What the tests of several areas share: running commands and brokers, and waiting.
 
+pub mod allocation;
+pub mod every_message;
+pub mod in_process;
+pub mod nodes;
+pub mod ports;
 mod process;
+pub mod random;
+pub mod random_message;
 mod server;
 mod wait;
 

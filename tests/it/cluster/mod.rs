@@ -1,0 +1,9 @@
+//! The controller, its metadata, and clusters of real processes.
+
+mod controller;
+pub mod kafka_metadata;
+mod metadata_records;
+mod nodes;
+mod reassign;
+mod replacing;
+mod snapshots;

@@ -1,0 +1,129 @@
+//! `klamm check`: each way in which a client does not come to work has its own line.
+
+use std::net::TcpListener;
+
+use klamm_config::STANDARD_AUTHORIZER;
+
+use crate::support::ports::closed_port;
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Said, Serving, klamm, run};
+
+/// Checks `address` with these client properties, and more.
+fn check(address: &str, properties: &[&str], more: &[&str]) -> Said {
+    let mut command = klamm();
+    command.args(["check", "--timeout", "2s", "-b", address]).args(more);
+    run(command.args(properties.iter().map(|property| format!("-X{property}"))))
+}
+
+/// The last step that was reported, which has to be the one that failed.
+#[track_caller]
+fn obstacle(said: &Said) -> (String, String) {
+    assert_eq!(said.code, Some(4), "{said:?}");
+    let at = said.out.lines().position(|line| line.starts_with("failed")).unwrap();
+    let lines: Vec<&str> = said.out.lines().collect();
+    assert!(lines[..at].iter().all(|line| line.starts_with("ok ")), "{said:?}");
+    let step = lines[at].split_whitespace().nth(1).unwrap().to_owned();
+    (step, lines[at..].join(" "))
+}
+
+#[track_caller]
+fn assert_fails_at(said: &Said, step: &str, word: &str) {
+    let (found, why) = obstacle(said);
+    assert!(found == step && why.contains(word), "{step} {word}: {found}: {why}");
+}
+
+#[test]
+fn a_cluster_that_works_is_all_ok() {
+    let broker = Serving::start(&[]);
+    broker.ask(&["topics", "create", "t"]).well();
+    let steps = |more: &[&str]| {
+        let found = check(broker.address(), &[], &[&["--json"], more].concat()).json();
+        assert!(found.iter().all(|step| step["ok"] == true && step["remedy"].is_null()), "{found:?}");
+        found.iter().map(|step| step["step"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(steps(&[]), ["port", "versions", "metadata", "broker 1"]);
+    assert_eq!(steps(&["--topic", "t", "--group", "g"])[4..], ["topic t", "rights", "group g"]);
+    assert_fails_at(&check(broker.address(), &[], &["--topic", "no"]), "topic", "klamm topics create no");
+}
+
+#[test]
+fn a_port_that_refuses_and_one_that_says_nothing_are_told_apart_in_time() {
+    assert_fails_at(&check(&closed_port(), &[], &[]), "port", "Connection refused");
+    let mute = TcpListener::bind("127.0.0.1:0").unwrap();
+
+    let mut command = klamm();
+    command.args(["check", "--timeout", "300ms", "-b", &mute.local_addr().unwrap().to_string()]);
+    assert_fails_at(&Process::start(command.args(NO_CLIENT_TIMEOUTS)).wait(), "versions", "timed out");
+}
+
+#[test]
+fn an_advertised_address_that_leads_nowhere_is_named_with_its_setting() {
+    let elsewhere = closed_port();
+    let broker = Serving::start(&["--advertise", &elsewhere]);
+    broker.ask(&["topics", "list"]).well();
+    let (step, why) = obstacle(&check(broker.address(), &[], &[]));
+    assert_eq!(step, "broker");
+    assert!(why.contains(&elsewhere) && why.contains("advertised.listeners of broker 1"), "{why}");
+    // Another cluster behind the address is as bad.
+    let other = Serving::start(&[]);
+    let broker = Serving::start(&["--advertise", other.address()]);
+    assert_fails_at(&check(broker.address(), &[], &[]), "broker", "leads to another cluster");
+}
+
+#[test]
+fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
+    let (plain, tls) = (Serving::start(&[]), Serving::start(&["--tls"]));
+    let file = tls.dir().join("client.properties").display().to_string();
+    let trusting = format!("ssl.ca.location={}", tls.dir().join("ca.pem").display());
+    let other =
+        format!("ssl.ca.location={}", concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/tls/keytool.pem"));
+    let found = check(tls.address(), &[], &["-F", &file]).well();
+    assert!(found.lines().any(|line| line.starts_with("ok      tls")), "{found}");
+    assert_fails_at(&check(tls.address(), &[], &[]), "versions", "set security.protocol=SSL");
+    let guarded = Serving::start(&["--tls", "--user", "anna"]);
+    let whole = "set security.protocol=SASL_SSL, sasl.mechanism to one of SCRAM";
+    assert_fails_at(&check(guarded.address(), &[], &[]), "versions", whole);
+    let encrypts = "security.protocol=SSL";
+    assert_fails_at(
+        &check(plain.address(), &[encrypts, &trusting], &[]),
+        "tls",
+        "clients with security.protocol=PLAINTEXT",
+    );
+    assert_fails_at(&check(tls.address(), &[encrypts, &other], &[]), "tls", "ssl.truststore.location");
+}
+
+#[test]
+fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = [
+        "listeners=GUARDED://127.0.0.1:0",
+        "listener.security.protocol.map=GUARDED:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.guarded.plain.sasl.jaas.config=x.PlainLoginModule required user_anna=\"sesame\" user_root=\"x\";",
+        &format!("authorizer.class.name={STANDARD_AUTHORIZER}"),
+        "super.users=User:root",
+        "inter.broker.listener.name=GUARDED",
+        "sasl.mechanism.inter.broker.protocol=PLAIN",
+    ];
+    let flags: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
+    let broker = Serving::configured(folder, &flags);
+    let login = |mechanism: &'static str, user: &'static str, password: &'static str| {
+        [
+            "security.protocol=SASL_PLAINTEXT".to_owned(),
+            format!("sasl.mechanism={mechanism}"),
+            format!("sasl.username={user}"),
+            format!("sasl.password={password}"),
+        ]
+    };
+    let check = |login: &[String], more: &[&str]| {
+        let login: Vec<&str> = login.iter().map(String::as_str).collect();
+        check(broker.address(), &login, more)
+    };
+    assert_fails_at(&check(&[], &[]), "metadata", "sasl.mechanism to one of PLAIN");
+    assert_fails_at(&check(&login("SCRAM-SHA-256", "anna", "sesame"), &[]), "mechanism", "one of PLAIN");
+    assert_fails_at(&check(&login("PLAIN", "anna", "barley"), &[]), "login", "SASL_AUTHENTICATION_FAILED");
+    let anna = login("PLAIN", "anna", "sesame");
+    assert!(check(&anna, &[]).well().contains("as anna by PLAIN"));
+    let hidden = check(&anna, &["--topic", "t"]);
+    assert_fails_at(&hidden, "topic", "klamm acls allow anna describe topic:t");
+    assert_fails_at(&check(&anna, &["--group", "g"]), "group", "klamm acls allow anna read group:g");
+}

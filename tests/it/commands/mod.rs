@@ -1,0 +1,20 @@
+//! The command line, against brokers and on directories.
+
+mod admin;
+mod check;
+mod command_line;
+mod consume;
+mod dump_segment;
+mod exporter;
+mod groups;
+mod inspection;
+mod pipes;
+mod produce;
+mod reading;
+mod saved_files;
+mod shared_directory;
+mod top;
+mod transcripts;
+mod verify;
+mod verify_directories;
+mod work;

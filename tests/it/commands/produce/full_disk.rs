@@ -1,0 +1,73 @@
+//! On a full disk `produce` ends without waiting for more input, and says how far it got, unless another replica
+//! takes over.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use klamm_storage::Disk;
+use klamm_storage::disk::DiskSpace;
+use klamm_test_support::faulty_disk::FaultyDisk;
+
+use crate::support::in_process::TestBroker;
+use crate::support::nodes::Nodes;
+use crate::support::{Process, klamm, run};
+
+fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
+    numbers.flat_map(|number| format!("{number}:{:100}\n", "").into_bytes()).collect()
+}
+
+/// Produces until the disk is full; returns what was said, and the numbers of the lines that are in the topic.
+async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
+    // 64 MiB of a large disk are kept for the node's own files.
+    let space = |free_bytes: u64| DiskSpace { total_bytes: 1 << 40, usable_bytes: (64 << 20) + free_bytes };
+    let disk = FaultyDisk::new();
+    disk.set_space(space(600_000));
+    let wrapped = Arc::clone(&disk);
+    let broker = TestBroker::on(1, &[], move |_| Arc::<FaultyDisk>::clone(&wrapped) as Arc<dyn Disk>).await;
+    broker.connect().create_topic("t", partitions, &[]).await;
+    let address = broker.node().ready().listeners[0].to_string();
+    let commands = tokio::task::spawn_blocking(move || {
+        let mut command = klamm();
+        command.args(["produce", "t", "-K", ":", "--report", "-X", "batch.size=20000", "-b", &address]);
+        let mut producer = Process::with_input(&mut command, str::from_utf8(&keyed_lines(1..=100)).unwrap());
+        producer.lines(100);
+        disk.set_space(space(0));
+        // The command may end before it has read everything; the input stays open.
+        producer.write(str::from_utf8(&keyed_lines(101..=5_000)).unwrap());
+        let ended = producer.wait();
+        let reported = 100 + ended.out.lines().count();
+        let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).well();
+        assert_eq!(keys.lines().count(), reported);
+        (ended.failed(1), keys.lines().map(|key| key.parse().unwrap()).collect())
+    });
+    commands.await.unwrap()
+}
+
+#[tokio::test]
+async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
+    for partitions in [1, 5] {
+        let (said, written) = fill(partitions).await;
+        let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
+        assert!(said.contains("the disk is full") && said.matches("error").count() == 1, "{said}");
+        assert!(said.contains(&format!("written up to line {complete} of stdin\n")), "{complete}: {said}");
+        match written.len() > complete {
+            true => assert!(said.contains(&format!("stdin:{}", written.last().unwrap())), "{said}"),
+            false => assert_eq!(said.lines().count(), 1, "{said}"),
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_write_that_fails_on_the_leader_is_repeated_on_the_next_one() {
+    let nodes = Nodes::start();
+    nodes.done(&["topics", "create", "t", "--replica-assignment", "1:2:3"], "");
+    nodes.all_in_sync("t", 3).await;
+    // The second record is so much younger than the first that it begins a segment.
+    std::os::unix::fs::symlink("/dev/full", nodes.dir(0).join("t-0/00000000000000000001.log")).unwrap();
+    nodes.done(&["produce", "t", "--timestamp-field", ".ts"], "{\"ts\":1}\n");
+    nodes.done(&["produce", "t"], "next\n");
+    assert!(nodes.log(0).contains("No space left"), "{}", nodes.log(0));
+    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "{\"ts\":1}\nnext\n");
+}

@@ -1,0 +1,10 @@
+//! Consumer, share and streams groups, and transactions, over sockets.
+
+mod discovery;
+mod group_memory;
+mod groups;
+pub mod share_groups;
+mod share_records;
+mod share_states;
+pub mod streams_groups;
+pub mod transactional_partitions;

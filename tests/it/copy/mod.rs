@@ -1,0 +1,7 @@
+//! Backups, restores and mirrors.
+
+mod backup;
+mod mirror;
+mod mirror_topics;
+mod restore;
+mod verify_against;

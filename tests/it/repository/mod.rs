@@ -1,0 +1,6 @@
+//! The repository's own rules, and the documentation against the source.
+
+mod docs;
+mod installing;
+mod manual;
+mod tidy;

@@ -1,0 +1,139 @@
+//! `klamm serve --user`: from nothing to a broker that lets in who has a login, alone and in a cluster.
+
+use std::fs;
+use std::path::Path;
+
+use crate::security::tls::own::files;
+use crate::support::nodes::Nodes;
+use crate::support::{Said, Serving, klamm, run};
+
+/// Runs a command with a file of client properties.
+fn by(file: &Path, arguments: &[&str]) -> Said {
+    run(klamm().args(arguments).arg("-F").arg(file))
+}
+
+#[test]
+fn a_user_is_made_once_and_the_files_log_in() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path().join("data");
+    let secret = folder.path().join("secret");
+    fs::write(&secret, "of \"bert\", \u{e4}\n").unwrap();
+    let bert = format!("bert=file:{}", secret.display());
+    let first = Serving::at(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
+    let made = files(&dir).unwrap();
+    assert_eq!(made["client.properties"].1, 0o600);
+    for file in
+        ["client.properties", "librdkafka.properties", "client-bert.properties", "librdkafka-bert.properties"]
+    {
+        by(&dir.join(file), &["topics", "create", &format!("t.{file}")]).well();
+    }
+    assert!(made["librdkafka.properties"].0.contains("sasl.username=anna\n"));
+    let address = first.address().to_owned();
+    let password =
+        made["librdkafka.properties"].0.lines().find_map(|line| line.strip_prefix("sasl.password="));
+    let password = password.unwrap().to_owned();
+    assert!(password.len() >= 32);
+    // Without a login nobody is heard, and without rights nobody may do anything.
+    let trust = made["client.properties"].0.lines().filter(|line| !line.starts_with("sasl."));
+    let stranger = folder.path().join("stranger");
+    fs::write(&stranger, trust.collect::<Vec<_>>().join("\n").replace("SASL_SSL", "SSL")).unwrap();
+    let said = by(&stranger, &["topics", "list"]).failed(1);
+    assert!(
+        said.contains("without credentials: the listener requires SASL and accepts SCRAM-SHA-256"),
+        "{said}"
+    );
+    let admin = dir.join("client.properties");
+    let carl = folder.path().join("carl");
+    fs::write(&carl, "carls").unwrap();
+    by(&admin, &["users", "add", "carl", "--password-file", carl.to_str().unwrap()]).well();
+    let login = made["librdkafka.properties"].0.replace("=anna\n", "=carl\n").replace(&password, "carls");
+    fs::write(&carl, login).unwrap();
+    assert_eq!(by(&carl, &["topics", "list"]).well(), "");
+    let said = first.stop();
+    assert!(said.contains("TLS and credentials") && !said.contains(&password), "{said}");
+
+    // The same line again changes nothing; nor does it need the first password any more.
+    let second = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    assert_eq!(files(&dir).unwrap(), made);
+    by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
+    // Somebody else's change stays, and is said.
+    fs::write(&carl, "changed").unwrap();
+    by(&admin, &["users", "passwd", "bert", "--password-file", carl.to_str().unwrap()]).well();
+    second.stop();
+    let third = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    by(&dir.join("client-bert.properties"), &["topics", "list"]).failed(1);
+    assert!(third.stop().contains("user bert has a different password than"));
+    // Who gives a password means it.
+    let fourth = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
+    by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
+    fourth.stop();
+}
+
+#[test]
+fn without_tls_there_is_a_login_all_the_same() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path().join("data");
+    let socket = format!("unix:{}", folder.path().join("socket").display());
+    let broker = Serving::at(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
+    let file = dir.join("client.properties");
+    by(&file, &["topics", "create", "t"]).well();
+    assert_eq!(by(&file, &["topics", "list", "-b", &socket]).well(), "t\n");
+    let said = run(klamm().args(["topics", "list", "-b", &socket])).failed(1);
+    assert!(said.contains("SASL_PLAINTEXT"), "{said}");
+    let said = broker.stop();
+    assert!(said.contains("has no TLS") && said.contains("these files configure them"), "{said}");
+    // What does not work is not recommended.
+    let arguments = ["--listen", &socket, "--user", "anna"];
+    let broker = Serving::at(&dir, &arguments);
+    let changed = folder.path().join("changed");
+    fs::write(&changed, "changed").unwrap();
+    by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).well();
+    broker.stop();
+    let said = Serving::at(&dir, &arguments).stop();
+    assert!(said.contains("a different password") && !said.contains("these files configure them"), "{said}");
+}
+
+#[test]
+fn three_nodes_with_one_line_each_log_in_to_each_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let tls = format!("--tls={}", folder.path().display());
+    let mut nodes = Nodes::start_with(&[&tls, "--user", "anna"]);
+    let file = folder.path().join("client.properties").display().to_string();
+    nodes.done(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
+    let input: String = (0..1000).map(|n| format!("{n}\n")).collect();
+    nodes.done(&["produce", "t", "--acks", "all", "-F", &file], &input);
+    nodes.kill(0);
+    nodes.done(&["produce", "t", "-F", &file], "last\n");
+    let read = nodes.done(&["consume", "t", "-g", "g", "-e", "-F", &file], "");
+    assert_eq!(read.lines().count(), 1001);
+    nodes.start_all();
+    nodes.done(&["verify", "-F", &file], "");
+    // The nodes' login is nobody's to delete.
+    assert_eq!(nodes.done(&["users", "list", "-F", &file], ""), "anna\n");
+    // The files name all brokers, so that they work while one is down.
+    let addresses = nodes.bootstrap();
+    assert!(fs::read_to_string(&file).unwrap().contains(&format!("bootstrap.servers={addresses}\n")));
+    nodes.kill(1);
+    by(Path::new(&file), &["topics", "list"]).well();
+    nodes.start_all();
+    for place in 0..3 {
+        assert!(!nodes.log(place).contains("a different password"), "{}", nodes.log(place));
+    }
+    let alone = nodes.add(4, &["--user", "anna"]);
+    let said = nodes.fails(alone).failed(2);
+    assert!(said.contains("needs '--tls=DIR'"), "{said}");
+}
+
+#[test]
+fn what_cannot_be_meant_is_refused_at_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path().join("data").display().to_string();
+    let open = ["--set", "listeners=PLAINTEXT://127.0.0.1:0"];
+    for (arguments, word) in
+        [(&["--user", "anna=sesame"][..], "file:PATH"), (&["--user", "anna", open[0], open[1]], "--listen")]
+    {
+        let said = run(klamm().args(["serve", "-d", &dir]).args(arguments)).failed(2);
+        assert!(said.contains(word) && !said.contains("sesame"), "{said}");
+    }
+    assert!(!Path::new(&dir).exists());
+}

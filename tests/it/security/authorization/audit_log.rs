@@ -1,0 +1,73 @@
+//! `klamm serve --audit-log`: who was denied what, as JSON in a file or in a topic.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::support::nodes::Nodes;
+use crate::support::{Serving, eventually_blocking, klamm, run};
+
+const USERS: [&str; 2] = ["--user", "anna"];
+
+/// Adds a user without ACLs, whose files lie beside anna's.
+fn add_carl(folder: &Path) {
+    let mut command = klamm();
+    command.args(["users", "add", "carl", "--generate", "--client-files"]).arg(folder);
+    run(command.arg("-F").arg(folder.join("client.properties"))).well();
+}
+
+fn entries(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+#[test]
+fn a_file_has_a_line_for_each_request_that_was_denied() {
+    let folder = tempfile::tempdir().unwrap();
+    let (dir, log) = (folder.path().join("data"), folder.path().join("audit.json"));
+    let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
+    let broker = Serving::at(&dir, &arguments);
+    add_carl(&dir);
+    let create = |user: &str| {
+        let file = dir.join(format!("client{user}.properties"));
+        run(klamm().args(["topics", "create", "orders", "-F"]).arg(file))
+    };
+    create("").well();
+    create("-carl").failed(1);
+    broker.stop();
+    let found = entries(&fs::read_to_string(&log).unwrap());
+    assert!(found.iter().all(|entry| entry["allowed"] == false), "{found:?}");
+    let entry = found.iter().find(|entry| entry["request"] == "CreateTopics").unwrap();
+    assert_eq!((&entry["principal"], &entry["host"]), (&"User:carl".into(), &"127.0.0.1".into()));
+    assert_eq!((&entry["operation"], &entry["rule"]), (&"CREATE".into(), &"DefaultDeny".into()));
+    let refused =
+        run(klamm().args(["serve", "--audit-log", "/nowhere/audit.json", "-d"]).arg(&dir)).failed(1);
+    assert!(refused.contains("/nowhere/audit.json"), "{refused}");
+    let refused = run(klamm().args(["serve", "--audit-log", "topic:a b", "-d"]).arg(&dir)).failed(2);
+    assert!(refused.contains("a b"), "{refused}");
+}
+
+#[test]
+fn a_topic_has_the_decisions_of_every_node_and_none_about_its_own_records() {
+    let folder = tempfile::tempdir().unwrap();
+    let tls = format!("--tls={}", folder.path().display());
+    let own = [&tls, "--audit-log", "topic:audit", "--audit-allowed"];
+    let nodes = Nodes::start_with(&[&USERS[..], &own].concat());
+    add_carl(folder.path());
+    let file = |name: &str| folder.path().join(name).display().to_string();
+    for node in &nodes.nodes {
+        let address = format!("127.0.0.1:{}", node.client);
+        let carl = file("client-carl.properties");
+        let list = || run(klamm().args(["users", "list", "-b", &address, "-F", &carl])).failed(1);
+        // The node may not know carl yet.
+        eventually_blocking("the node knows carl", || !list().contains("authentication failed"));
+    }
+    let found = eventually_blocking("each node has logged its denial", || {
+        let read = nodes.klamm(&["consume", "audit", "-e", "-F", &file("client.properties")], "");
+        let found = entries(&read.out);
+        let denied = found.iter().filter(|it| it["allowed"] == false && it["principal"] == "User:carl");
+        (denied.filter(|it| it["request"] == "DescribeUserScramCredentials").count() >= 3).then_some(found)
+    });
+    assert!(found.iter().any(|it| it["allowed"] == true));
+    assert!(!found.iter().any(|it| it["request"] == "Produce"), "{found:?}");
+}

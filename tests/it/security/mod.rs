@@ -1,0 +1,7 @@
+//! TLS, authentication and authorization.
+
+mod access_matrix;
+pub mod acl_commands;
+pub mod authentication;
+mod authorization;
+mod tls;

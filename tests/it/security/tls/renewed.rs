@@ -1,0 +1,121 @@
+//! New certificates while a broker runs: who connects sees them, who is connected goes on, and none that do not fit are
+//! taken.
+
+use std::fs;
+
+use klamm_config::{BrokerConfig, Layers};
+use klamm_node::{NodeOptions, RunningNode};
+use klamm_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use rustls::version::TLS13;
+use tempfile::TempDir;
+
+use super::authority::{Authority, Issued};
+use super::listeners::{client, connect, speaking};
+use crate::support::in_process::{Client, name_of};
+
+const HOSTS: &[&str] = &["localhost", "127.0.0.1"];
+
+struct World {
+    folder: TempDir,
+    authority: Authority,
+    node: RunningNode,
+    address: String,
+}
+
+impl World {
+    async fn new() -> Self {
+        let (folder, authority) = (tempfile::tempdir().unwrap(), Authority::new("authority"));
+        save(&folder, "node.pem", &authority.issue("node", HOSTS));
+        let settings = [
+            ("listeners", "SSL://127.0.0.1:0".to_owned()),
+            ("ssl.keystore.location", folder.path().join("node.pem").display().to_string()),
+        ];
+        let flags = settings.map(|(key, value)| (key.to_owned(), value)).to_vec();
+        let layers = Layers { flags, dirs: vec![folder.path().join("data")], ..Layers::default() };
+        let node = RunningNode::start(NodeOptions::new(BrokerConfig::load(layers).unwrap().0)).await.unwrap();
+        let address = node.ready().listeners[0].to_string();
+        Self { folder, authority, node, address }
+    }
+
+    /// The certificate that somebody new is shown.
+    async fn shown(&self) -> Vec<u8> {
+        let stream = connect(&client(&self.authority, &[&TLS13], None), &self.address).await.unwrap();
+        stream.get_ref().1.peer_certificates().unwrap()[0].to_vec()
+    }
+
+    async fn client(&self) -> Client {
+        speaking(connect(&client(&self.authority, &[&TLS13], None), &self.address).await.unwrap())
+    }
+}
+
+fn save(folder: &TempDir, name: &str, Issued { certificate, key }: &Issued) {
+    fs::write(folder.path().join(name), format!("{key}{certificate}")).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_certificates_are_taken_where_they_fit_and_connections_go_on() {
+    let world = World::new().await;
+    let mut before = world.client().await;
+    before.create_topic("t", 1, &[]).await;
+    let first = world.shown().await;
+    save(&world.folder, "node.pem", &world.authority.issue("node", HOSTS));
+    assert!(world.node.renew_certificates());
+    let second = world.shown().await;
+    assert!(first != second);
+    // None of these may take its place.
+    let (other, fewer) =
+        (world.authority.issue("other", HOSTS), world.authority.issue("node", &["localhost"]));
+    let (one, two) = (world.authority.issue("node", HOSTS), world.authority.issue("node", HOSTS));
+    let mixed = Issued { certificate: one.certificate, key: two.key };
+    let nothing = Issued { certificate: String::new(), key: String::new() };
+    for (what, issued) in
+        [("another name", &other), ("fewer hosts", &fewer), ("another key", &mixed), ("nothing", &nothing)]
+    {
+        save(&world.folder, "node.pem", issued);
+        world.node.renew_certificates();
+        assert!(world.shown().await == second, "{what}");
+    }
+    assert_eq!(before.read_all("t", 0).await, []);
+    world.node.shutdown().await.unwrap();
+}
+
+/// Sets one key of broker 1; the code, and the words that go with it.
+async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, String) {
+    let config = AlterableConfig { name: name.into(), value: Some(value.into()), ..Default::default() };
+    let resource = AlterConfigsResource {
+        resource_type: 4,
+        resource_name: "1".into(),
+        configs: vec![config],
+        ..Default::default()
+    };
+    let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
+    let answer = client.ask_latest(&request).await.responses.remove(0);
+    (name_of(answer.error_code), answer.error_message.map(|words| words.to_string()).unwrap_or_default())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_listeners_keystore_changes_by_its_configuration() {
+    const KEY: &str = "listener.name.ssl.ssl.keystore.location";
+    let world = World::new().await;
+    let mut client = world.client().await;
+    let first = world.shown().await;
+    save(&world.folder, "new.pem", &world.authority.issue("node", HOSTS));
+    save(&world.folder, "other.pem", &world.authority.issue("other", HOSTS));
+    let path = |name: &str| world.folder.path().join(name).display().to_string();
+    for (key, value, word) in [
+        (KEY, path("none.pem"), "none.pem"),
+        (KEY, path("other.pem"), "ssl.allow.dn.changes"),
+        ("ssl.keystore.location", path("new.pem"), "listener prefix"),
+        ("listener.name.ssl.ssl.allow.dn.changes", "true".to_owned(), "dynamically"),
+        ("listener.name.ssl.message.max.bytes", "5".to_owned(), "single listener"),
+    ] {
+        let (code, words) = alter(&mut client, key, &value).await;
+        assert!(code == "INVALID_REQUEST" && words.contains(word), "{key}={value}: {code} {words}");
+    }
+    assert!(world.shown().await == first);
+    assert_eq!(alter(&mut client, KEY, &path("new.pem")).await, ("NONE", String::new()));
+    assert!(world.shown().await != first);
+    world.node.shutdown().await.unwrap();
+}

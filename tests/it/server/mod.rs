@@ -1,0 +1,10 @@
+//! `klamm serve`: its configuration, its metrics, and how it starts and ends.
+
+mod config_describe;
+mod config_table;
+mod crashes;
+mod kill;
+mod local_settings;
+pub mod metrics;
+mod settings_in_force;
+mod topics_at_start;

@@ -1,0 +1,13 @@
+//! Storage from outside: whole logs and log directories on a real file system.
+
+mod basics;
+mod directories;
+mod failed_syncs;
+pub mod hostile;
+mod kafka_directories;
+mod lifetime;
+mod model;
+mod old_formats;
+mod producers;
+mod shortcuts;
+mod world;
