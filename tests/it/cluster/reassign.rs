@@ -14,7 +14,7 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
     nodes.nodes.retain(|node| node.id != target);
     let nodes = &nodes;
     let is_throttled =
-        || nodes.done(&["configs", "get", &format!("broker:{source}")], "").contains("throttled.rate");
+        || nodes.output_of(&["configs", "get", &format!("broker:{source}")], "").contains("throttled.rate");
     eventually("the broker is fenced", || async {
         (nodes.metadata(0, "t").await.brokers.len() == 2).then_some(())
     })
@@ -23,10 +23,10 @@ async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
         let run = scope
             .spawn(|| nodes.klamm(&["reassign", "run", &format!("t:0={target}"), "--throttle", "1KiB"], ""));
         eventually_blocking("the reassignment has begun", || {
-            run.is_finished() || !nodes.done(&["reassign", "status", "--json"], "").is_empty()
+            run.is_finished() || !nodes.output_of(&["reassign", "status", "--json"], "").is_empty()
         });
         assert!(is_throttled());
-        nodes.done(&["topics", "delete", "t", "--execute"], "");
+        nodes.output_of(&["topics", "delete", "t", "--execute"], "");
         run.join().unwrap()
     });
     let errors = said.err;

@@ -5,10 +5,10 @@ use std::net::TcpListener;
 use klamm_config::STANDARD_AUTHORIZER;
 
 use crate::support::ports::closed_port;
-use crate::support::{NO_CLIENT_TIMEOUTS, Process, Said, Serving, klamm, run};
+use crate::support::{CommandOutput, NO_CLIENT_TIMEOUTS, Process, Server, klamm, run};
 
 /// Checks `address` with these client properties, and more.
-fn check(address: &str, properties: &[&str], more: &[&str]) -> Said {
+fn check(address: &str, properties: &[&str], more: &[&str]) -> CommandOutput {
     let mut command = klamm();
     command.args(["check", "--timeout", "2s", "-b", address]).args(more);
     run(command.args(properties.iter().map(|property| format!("-X{property}"))))
@@ -16,7 +16,7 @@ fn check(address: &str, properties: &[&str], more: &[&str]) -> Said {
 
 /// The last step that was reported, which has to be the one that failed.
 #[track_caller]
-fn obstacle(said: &Said) -> (String, String) {
+fn obstacle(said: &CommandOutput) -> (String, String) {
     assert_eq!(said.code, Some(4), "{said:?}");
     let at = said.out.lines().position(|line| line.starts_with("failed")).unwrap();
     let lines: Vec<&str> = said.out.lines().collect();
@@ -26,15 +26,15 @@ fn obstacle(said: &Said) -> (String, String) {
 }
 
 #[track_caller]
-fn assert_fails_at(said: &Said, step: &str, word: &str) {
+fn assert_fails_at(said: &CommandOutput, step: &str, word: &str) {
     let (found, why) = obstacle(said);
     assert!(found == step && why.contains(word), "{step} {word}: {found}: {why}");
 }
 
 #[test]
 fn a_cluster_that_works_is_all_ok() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "t"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t"]).succeeded();
     let steps = |more: &[&str]| {
         let found = check(broker.address(), &[], &[&["--json"], more].concat()).json();
         assert!(found.iter().all(|step| step["ok"] == true && step["remedy"].is_null()), "{found:?}");
@@ -58,28 +58,28 @@ fn a_port_that_refuses_and_one_that_says_nothing_are_told_apart_in_time() {
 #[test]
 fn an_advertised_address_that_leads_nowhere_is_named_with_its_setting() {
     let elsewhere = closed_port();
-    let broker = Serving::start(&["--advertise", &elsewhere]);
-    broker.ask(&["topics", "list"]).well();
+    let broker = Server::start(&["--advertise", &elsewhere]);
+    broker.run(&["topics", "list"]).succeeded();
     let (step, why) = obstacle(&check(broker.address(), &[], &[]));
     assert_eq!(step, "broker");
     assert!(why.contains(&elsewhere) && why.contains("advertised.listeners of broker 1"), "{why}");
     // Another cluster behind the address is as bad.
-    let other = Serving::start(&[]);
-    let broker = Serving::start(&["--advertise", other.address()]);
+    let other = Server::start(&[]);
+    let broker = Server::start(&["--advertise", other.address()]);
     assert_fails_at(&check(broker.address(), &[], &[]), "broker", "leads to another cluster");
 }
 
 #[test]
 fn tls_on_one_side_alone_and_a_certificate_that_nobody_trusts_are_named() {
-    let (plain, tls) = (Serving::start(&[]), Serving::start(&["--tls"]));
+    let (plain, tls) = (Server::start(&[]), Server::start(&["--tls"]));
     let file = tls.dir().join("client.properties").display().to_string();
     let trusting = format!("ssl.ca.location={}", tls.dir().join("ca.pem").display());
     let other =
         format!("ssl.ca.location={}", concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/tls/keytool.pem"));
-    let found = check(tls.address(), &[], &["-F", &file]).well();
+    let found = check(tls.address(), &[], &["-F", &file]).succeeded();
     assert!(found.lines().any(|line| line.starts_with("ok      tls")), "{found}");
     assert_fails_at(&check(tls.address(), &[], &[]), "versions", "set security.protocol=SSL");
-    let guarded = Serving::start(&["--tls", "--user", "anna"]);
+    let guarded = Server::start(&["--tls", "--user", "anna"]);
     let whole = "set security.protocol=SASL_SSL, sasl.mechanism to one of SCRAM";
     assert_fails_at(&check(guarded.address(), &[], &[]), "versions", whole);
     let encrypts = "security.protocol=SSL";
@@ -105,7 +105,7 @@ fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
         "sasl.mechanism.inter.broker.protocol=PLAIN",
     ];
     let flags: Vec<&str> = settings.iter().flat_map(|setting| ["--set", setting]).collect();
-    let broker = Serving::configured(folder, &flags);
+    let broker = Server::configured(folder, &flags);
     let login = |mechanism: &'static str, user: &'static str, password: &'static str| {
         [
             "security.protocol=SASL_PLAINTEXT".to_owned(),
@@ -122,7 +122,7 @@ fn a_login_that_is_missing_wrong_or_without_rights_is_named() {
     assert_fails_at(&check(&login("SCRAM-SHA-256", "anna", "sesame"), &[]), "mechanism", "one of PLAIN");
     assert_fails_at(&check(&login("PLAIN", "anna", "barley"), &[]), "login", "SASL_AUTHENTICATION_FAILED");
     let anna = login("PLAIN", "anna", "sesame");
-    assert!(check(&anna, &[]).well().contains("as anna by PLAIN"));
+    assert!(check(&anna, &[]).succeeded().contains("as anna by PLAIN"));
     let hidden = check(&anna, &["--topic", "t"]);
     assert_fails_at(&hidden, "topic", "klamm acls allow anna describe topic:t");
     assert_fails_at(&check(&anna, &["--group", "g"]), "group", "klamm acls allow anna read group:g");

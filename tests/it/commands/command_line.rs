@@ -8,7 +8,7 @@ use std::process::Stdio;
 use nix::sys::signal::Signal;
 
 use crate::support::ports::closed_port;
-use crate::support::{NO_CLIENT_TIMEOUTS, Process, Serving, klamm, run};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Server, klamm, run};
 
 /// A log with records.
 const FIRST_SEGMENT: &[u8] =
@@ -82,7 +82,7 @@ fn the_environment_says_where_to_unless_it_says_two_places() {
 #[test]
 fn a_format_may_be_named_and_a_number_may_have_the_minus_of_other_tools() {
     let read = |flags: &[&str]| {
-        run(klamm().args(["consume", "segments", "-e", "-d", "testdata/kafka/clean"]).args(flags)).well()
+        run(klamm().args(["consume", "segments", "-e", "-d", "testdata/kafka/clean"]).args(flags)).succeeded()
     };
     assert!(read(&["-f", "json"]).starts_with("{\"topic\":\"segments\","));
     assert_eq!(read(&["-f", "json"]), read(&["--json"]));
@@ -100,18 +100,18 @@ fn a_summary_shows_empty_partitions_only_where_there_are_no_others() {
     }
     let all = summary(dir.path());
     assert!(all.err.contains("2 logs of empty partitions"), "{all:?}");
-    assert_eq!(all.well().lines().count(), 2);
-    assert_eq!(summary(&dir.path().join("empty-0")).well().lines().count(), 2);
+    assert_eq!(all.succeeded().lines().count(), 2);
+    assert_eq!(summary(&dir.path().join("empty-0")).succeeded().lines().count(), 2);
 }
 
 #[test]
 fn verify_takes_topics_from_the_cluster_that_the_environment_names_and_files_from_here() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "t"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t"]).succeeded();
     let verify = |name: &str| run(klamm().args(["verify", name]).env("KLAMM_BOOTSTRAP", broker.address()));
     let compared = verify("t");
     assert!(compared.err.contains(broker.address()) && compared.out.contains("COPIES"), "{compared:?}");
     assert!(verify("gone").failed(1).contains("topic gone does not exist"));
     assert!(verify("./gone").failed(1).contains("no such file"));
-    verify("testdata/kafka/clean/segments-0").well();
+    verify("testdata/kafka/clean/segments-0").succeeded();
 }

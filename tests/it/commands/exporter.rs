@@ -5,15 +5,15 @@ use std::net::TcpStream;
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Process, Serving, klamm};
+use crate::support::{Process, Server, klamm};
 
 /// A broker with five records in `orders`, of which group `billing` has read two.
-fn broker() -> Serving {
-    let broker = Serving::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
+fn broker() -> Server {
+    let broker = Server::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
     let lines = broker.dir().join("lines");
     std::fs::write(&lines, "a\nb\nc\nd\ne\n").unwrap();
-    broker.ask(&["produce", "orders", "--timestamp", "-1h", lines.to_str().unwrap()]).well();
-    broker.ask(&["consume", "orders", "-g", "billing", "-c", "2"]).well();
+    broker.run(&["produce", "orders", "--timestamp", "-1h", lines.to_str().unwrap()]).succeeded();
+    broker.run(&["consume", "orders", "-g", "billing", "-c", "2"]).succeeded();
     broker
 }
 
@@ -26,7 +26,7 @@ fn value(page: &str, sample: &str) -> f64 {
 #[test]
 fn a_cluster_has_the_figures_of_kafka_exporter_and_lag_in_seconds() {
     let broker = broker();
-    let page = broker.ask(&["metrics", "--topic-config", "retention.ms,cleanup.policy"]).well();
+    let page = broker.run(&["metrics", "--topic-config", "retention.ms,cleanup.policy"]).succeeded();
     let billing = r#"{consumergroup="billing",topic="orders",partition="0"}"#;
     for (sample, expected) in [
         ("kafka_brokers".to_owned(), 1.0),
@@ -44,7 +44,7 @@ fn a_cluster_has_the_figures_of_kafka_exporter_and_lag_in_seconds() {
     }
     let seconds = value(&page, &format!("klamm_consumergroup_lag_seconds{billing}"));
     assert!((3_600.0..3_700.0).contains(&seconds), "{seconds}");
-    let some = broker.ask(&["metrics", "--topics", "^__", "--exclude-groups", "ing$"]).well();
+    let some = broker.run(&["metrics", "--topics", "^__", "--exclude-groups", "ing$"]).succeeded();
     assert!(some.contains("__consumer_offsets") && !some.contains("orders") && !some.contains("billing"));
 }
 
@@ -82,12 +82,12 @@ fn a_scrape_has_the_figures_of_now_and_outlives_the_broker() {
     assert!(first.starts_with("HTTP/1.1 200 ") && first.contains("text/plain; version=0.0.4"), "{first}");
     assert_eq!(value(&first, end), 5.0);
     let lines = broker.dir().join("lines");
-    broker.ask(&["produce", "orders", lines.to_str().unwrap()]).well();
+    broker.run(&["produce", "orders", lines.to_str().unwrap()]).succeeded();
     assert_eq!(value(&exporter.get("/metrics"), end), 10.0);
     drop(broker);
     let without = exporter.get("/metrics");
     assert!(without.starts_with("HTTP/1.1 503 ") && without.contains("no broker is available"), "{without}");
     assert!(exporter.get("/healthz").starts_with("HTTP/1.1 200 "));
     assert!(exporter.get("/other").starts_with("HTTP/1.1 404 "));
-    exporter.process.stop_with(Signal::SIGTERM).well();
+    exporter.process.stop_with(Signal::SIGTERM).succeeded();
 }

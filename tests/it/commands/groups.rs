@@ -5,46 +5,46 @@ use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
 
-use crate::support::{Process, Said, Serving, klamm, run, send_signal};
+use crate::support::{CommandOutput, Process, Server, klamm, run, send_signal};
 
 const PROTOCOLS: [&str; 2] = ["group.protocol=classic", "group.protocol=consumer"];
 
 /// A broker with topic `t` of two partitions, whose groups do not wait for more members.
-fn serving() -> Serving {
-    let broker = Serving::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
-    broker.ask(&["topics", "create", "t", "-p", "2"]).well();
+fn serving() -> Server {
+    let broker = Server::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
+    broker.run(&["topics", "create", "t", "-p", "2"]).succeeded();
     broker
 }
 
-fn produce(broker: &Serving, numbers: std::ops::RangeInclusive<u32>) {
+fn produce(broker: &Server, numbers: std::ops::RangeInclusive<u32>) {
     let file = broker.dir().join("lines");
     let lines: String = numbers.map(|number| format!("{}:{number}\n", number % 7)).collect();
     std::fs::write(&file, lines).unwrap();
-    broker.ask(&["produce", "t", "-K", ":", file.to_str().unwrap()]).well();
+    broker.run(&["produce", "t", "-K", ":", file.to_str().unwrap()]).succeeded();
 }
 
-fn consume(broker: &Serving, more: &[&str]) -> Said {
+fn consume(broker: &Server, more: &[&str]) -> CommandOutput {
     let mut arguments = vec!["consume", "t", "-g", "g"];
     arguments.extend(more);
-    broker.ask(&arguments)
+    broker.run(&arguments)
 }
 
-fn count(said: Said) -> usize {
-    said.well().lines().count()
+fn count(said: CommandOutput) -> usize {
+    said.succeeded().lines().count()
 }
 
-fn total_lag(broker: &Serving) -> i64 {
-    broker.ask(&["groups", "lag", "g", "--total", "--json"]).json()[0]["lag"].as_i64().unwrap()
+fn total_lag(broker: &Server) -> i64 {
+    broker.run(&["groups", "lag", "g", "--total", "--json"]).json()[0]["lag"].as_i64().unwrap()
 }
 
-fn member(broker: &Serving, more: &[&str]) -> Command {
+fn member(broker: &Server, more: &[&str]) -> Command {
     let mut command = klamm();
     command.args(["consume", "t", "-g", "g", "-b", broker.address()]).args(more);
     command
 }
 
 /// For a test that reads the pipe byte by byte.
-fn spawn(broker: &Serving, more: &[&str]) -> Child {
+fn spawn(broker: &Server, more: &[&str]) -> Child {
     member(broker, more).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
@@ -53,17 +53,17 @@ fn a_group_goes_on_behind_what_was_printed() {
     for protocol in PROTOCOLS {
         let broker = serving();
         produce(&broker, 1..=100);
-        let mut seen = consume(&broker, &["-X", protocol, "-c", "37"]).well();
+        let mut seen = consume(&broker, &["-X", protocol, "-c", "37"]).succeeded();
         // A partition that was not come to yet counts from where it would begin.
         assert_eq!((seen.lines().count(), total_lag(&broker)), (37, 63), "{protocol}");
-        seen += &consume(&broker, &["-X", protocol, "-e"]).well();
+        seen += &consume(&broker, &["-X", protocol, "-e"]).succeeded();
         let mut numbers: Vec<u32> = seen.lines().map(|line| line.parse().unwrap()).collect();
         numbers.sort_unstable();
         assert!(numbers.into_iter().eq(1..=100), "{protocol}: each once");
         assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 0, "{protocol}");
         // The directory says the same, beside the broker.
-        let asked = broker.ask(&["groups", "export", "g"]).well();
-        assert_eq!(broker.read(&["groups", "export", "g"]).well(), asked, "{protocol}");
+        let asked = broker.run(&["groups", "export", "g"]).succeeded();
+        assert_eq!(broker.read(&["groups", "export", "g"]).succeeded(), asked, "{protocol}");
     }
 }
 
@@ -78,8 +78,8 @@ fn commits_come_before_after_or_never() {
     assert_eq!(count(consume(&broker, &["-e", "-X", "enable.auto.commit=false"])), 0);
 }
 
-fn total_lag_or_none(broker: &Serving) -> Option<i64> {
-    let said = broker.ask(&["groups", "export", "g"]);
+fn total_lag_or_none(broker: &Server) -> Option<i64> {
+    let said = broker.run(&["groups", "export", "g"]);
     (said.code == Some(0) && !said.out.is_empty()).then(|| total_lag(broker))
 }
 
@@ -105,7 +105,9 @@ fn a_reader_that_takes_its_time_keeps_neither_commits_nor_signals_waiting() {
     let file = broker.dir().join("lines");
     let lines: String = (0..RECORDS).map(|number| format!("a record with a number: {number:08}\n")).collect();
     std::fs::write(&file, &lines).unwrap();
-    broker.ask(&["produce", "t", "-p", "0", "-X", "compression.type=zstd", file.to_str().unwrap()]).well();
+    broker
+        .run(&["produce", "t", "-p", "0", "-X", "compression.type=zstd", file.to_str().unwrap()])
+        .succeeded();
     let mut child = spawn(&broker, &["-X", "auto.commit.interval.ms=100"]);
     let mut stdout = child.stdout.take().unwrap();
     let mut seen = Vec::new();
@@ -131,13 +133,13 @@ fn signals_leave_the_group_with_everything_committed() {
             produce(&broker, 1..=5);
             let mut reader = Process::start(&mut member(&broker, &["-X", protocol]));
             reader.lines(5);
-            let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
+            let described = broker.run(&["groups", "describe", "g", "--json"]).json();
             assert_eq!(described[0]["members"].as_array().unwrap().len(), 1);
             let refused =
-                broker.ask(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"]).failed(1);
+                broker.run(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"]).failed(1);
             assert!(refused.contains("stop its members first"), "{refused}");
             assert_eq!(reader.stop_with(signal).code, Some(code), "{signal} {protocol}");
-            let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
+            let described = broker.run(&["groups", "describe", "g", "--json"]).json();
             assert_eq!((&described[0]["state"], total_lag(&broker)), (&"Empty".into(), 0));
         }
     }
@@ -175,7 +177,7 @@ fn two_members_share_and_the_second_takes_over_what_the_first_left() {
         produce(&broker, 1..=50);
         let mut reader = Process::start(&mut member(&broker, &["-X", protocol]));
         reader.lines(50);
-        assert_eq!(reader.stop_with(Signal::SIGTERM).well(), "");
+        assert_eq!(reader.stop_with(Signal::SIGTERM).succeeded(), "");
         produce(&broker, 51..=60);
         assert_eq!(count(consume(&broker, &["-X", protocol, "-e"])), 10, "{protocol}: no more and no less");
     }
@@ -185,11 +187,11 @@ fn two_members_share_and_the_second_takes_over_what_the_first_left() {
 fn patterns_find_the_topics_and_pass_over_kafkas_own() {
     for protocol in PROTOCOLS {
         let broker = serving();
-        broker.ask(&["topics", "create", "other"]).well();
+        broker.run(&["topics", "create", "other"]).succeeded();
         produce(&broker, 1..=3);
         let said =
-            broker.ask(&["consume", "^t", "^__.*", "-g", "g", "-c", "3", "-X", protocol, "-f", "%t\\n"]);
-        assert_eq!(said.well(), "t\nt\nt\n", "{protocol}");
+            broker.run(&["consume", "^t", "^__.*", "-g", "g", "-c", "3", "-X", protocol, "-f", "%t\\n"]);
+        assert_eq!(said.succeeded(), "t\nt\nt\n", "{protocol}");
     }
 }
 
@@ -197,17 +199,17 @@ fn patterns_find_the_topics_and_pass_over_kafkas_own() {
 fn a_topic_that_is_deleted_under_a_pattern_is_no_failure() {
     for protocol in PROTOCOLS {
         let broker = serving();
-        broker.ask(&["topics", "create", "t2"]).well();
+        broker.run(&["topics", "create", "t2"]).succeeded();
         produce(&broker, 1..=3);
         let file = broker.dir().join("lines");
-        broker.ask(&["produce", "t2", file.to_str().unwrap()]).well();
+        broker.run(&["produce", "t2", file.to_str().unwrap()]).succeeded();
         let mut command = klamm();
         command.args(["consume", "^t.*", "-g", "g", "-b", broker.address(), "-X", protocol]);
         // Nothing is committed before the topic is gone.
         command.args(["-X", "auto.commit.interval.ms=600000"]);
         let mut reader = Process::start(&mut command);
         reader.lines(6);
-        broker.ask(&["topics", "delete", "t2", "--execute"]).well();
+        broker.run(&["topics", "delete", "t2", "--execute"]).succeeded();
         let words = reader.log_line();
         assert!(words.starts_with("warning: topic t2 was deleted"), "{protocol}: {words}");
         let ended = reader.stop_with(Signal::SIGTERM);
@@ -224,14 +226,14 @@ fn lag_that_nobody_knows_is_no_lag_of_zero() {
     let lag = |more: &[&str]| {
         let mut arguments = vec!["groups", "lag", "g"];
         arguments.extend(more);
-        broker.ask(&arguments)
+        broker.run(&arguments)
     };
     assert!(lag(&["--total", "--json"]).json()[0]["lag"].is_null());
-    assert!(lag(&["--total"]).well().ends_with("  -\n"));
+    assert!(lag(&["--total"]).succeeded().ends_with("  -\n"));
     assert!(lag(&["--fail-above", "1000"]).failed(4).contains("no committed offsets"));
-    assert!(broker.ask(&["groups", "lag", "--topic", "other", "--fail-above", "9"]).well().is_empty());
+    assert!(broker.run(&["groups", "lag", "--topic", "other", "--fail-above", "9"]).succeeded().is_empty());
     assert_eq!(count(consume(&broker, &["-e"])), 10);
-    lag(&["--fail-above", "0"]).well();
+    lag(&["--fail-above", "0"]).succeeded();
     assert!(lag(&["--topic", "other", "--fail-above", "9"]).failed(4).contains("is unknown"));
 }
 
@@ -242,7 +244,7 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
     std::fs::write(&lines, "a\nb\n").unwrap();
     let produce = |partition: &str, when: &str| {
         let file = lines.to_str().unwrap();
-        broker.ask(&["produce", "t", "-p", partition, "--timestamp", when, file]).well();
+        broker.run(&["produce", "t", "-p", partition, "--timestamp", when, file]).succeeded();
     };
     produce("0", "-3h");
     assert_eq!(count(consume(&broker, &["-e"])), 2);
@@ -250,7 +252,7 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
     let in_all = |more: &[&str]| {
         let mut arguments = vec!["groups", "lag", "g"];
         arguments.extend(more);
-        [broker.ask(&arguments), broker.read(&arguments)]
+        [broker.run(&arguments), broker.read(&arguments)]
     };
     for said in in_all(&["--total", "--json"]) {
         assert_eq!(said.json()[0]["lag_seconds"], 0.0, "all is read");
@@ -265,7 +267,7 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
         assert_eq!((&said[0]["lag"], seconds(1)), (&4.into(), 0.0));
     }
     for said in in_all(&["--fail-above", "2h", "--fail-above", "4"]) {
-        let said = said.well();
+        let said = said.succeeded();
         assert!(said.lines().next().unwrap().ends_with("  HOST  BEHIND"), "{said}");
         assert!(said.lines().last().unwrap().ends_with("  1h"), "{said}");
     }
@@ -278,34 +280,34 @@ fn lag_in_time_is_the_age_of_the_first_unread_record() {
 fn offsets_move_by_every_means_and_only_when_told_to() {
     let broker = serving();
     produce(&broker, 1..=20);
-    consume(&broker, &["-e"]).well();
+    consume(&broker, &["-e"]).succeeded();
     let reset = |more: &[&str]| {
         let mut arguments = vec!["groups", "reset", "g", "--json"];
         arguments.extend(more);
-        broker.ask(&arguments)
+        broker.run(&arguments)
     };
     assert_eq!(reset(&["t", "--to", "earliest"]).json()[0]["executed"], false);
     assert_eq!(total_lag(&broker), 0);
     assert_eq!(reset(&["t", "--to", "earliest", "--execute"]).json()[0]["executed"], true);
     assert_eq!(total_lag(&broker), 20);
-    reset(&["--all-topics", "--to", "latest", "--execute"]).well();
-    reset(&["t:0", "--shift-by", "-2", "--execute"]).well();
+    reset(&["--all-topics", "--to", "latest", "--execute"]).succeeded();
+    reset(&["t:0", "--shift-by", "-2", "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 2);
-    assert!(broker.ask(&["groups", "lag", "g", "--fail-above", "1"]).failed(4).contains("2 records behind"));
+    assert!(broker.run(&["groups", "lag", "g", "--fail-above", "1"]).failed(4).contains("2 records behind"));
     let saved = broker.dir().join("saved");
-    std::fs::write(&saved, broker.ask(&["groups", "export", "g"]).well()).unwrap();
-    reset(&["t", "--to", "@-1h", "--execute"]).well();
+    std::fs::write(&saved, broker.run(&["groups", "export", "g"]).succeeded()).unwrap();
+    reset(&["t", "--to", "@-1h", "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 20);
-    reset(&["--from-file", saved.to_str().unwrap(), "--execute"]).well();
+    reset(&["--from-file", saved.to_str().unwrap(), "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 2);
     // They may be another group's, too.
-    let moved = broker.ask(&["groups", "reset", "h", "--from-file", saved.to_str().unwrap(), "--execute"]);
-    moved.well();
-    let of_h = broker.ask(&["groups", "lag", "h", "--total", "--json"]).json();
+    let moved = broker.run(&["groups", "reset", "h", "--from-file", saved.to_str().unwrap(), "--execute"]);
+    moved.succeeded();
+    let of_h = broker.run(&["groups", "lag", "h", "--total", "--json"]).json();
     assert_eq!(of_h[0]["lag"], 2);
     let kafkas = broker.dir().join("kafkas.csv");
     std::fs::write(&kafkas, "t,0,0\nt,1,0\n").unwrap();
-    reset(&["--from-file", kafkas.to_str().unwrap(), "--execute"]).well();
+    reset(&["--from-file", kafkas.to_str().unwrap(), "--execute"]).succeeded();
     assert_eq!(total_lag(&broker), 20);
     assert!(reset(&["nothere", "--to", "earliest"]).failed(1).contains("does not exist"));
 }
@@ -314,21 +316,21 @@ fn offsets_move_by_every_means_and_only_when_told_to() {
 fn groups_and_offsets_are_deleted_only_when_told_to() {
     let broker = serving();
     produce(&broker, 1..=20);
-    consume(&broker, &["-e"]).well();
+    consume(&broker, &["-e"]).succeeded();
     let group = |arguments: &[&str]| {
         let mut all = vec!["groups"];
         all.extend(arguments);
-        broker.ask(&all)
+        broker.run(&all)
     };
-    assert!(group(&["delete", "g"]).well().contains("would delete group g"));
-    assert!(group(&["delete-offsets", "g", "t:0"]).well().contains("would delete offset"));
-    assert_eq!(group(&["export", "g"]).well().lines().count(), 2);
-    group(&["delete-offsets", "g", "t:0", "--execute"]).well();
-    assert_eq!(group(&["export", "g"]).well().lines().count(), 1);
-    group(&["delete", "g", "--execute"]).well();
+    assert!(group(&["delete", "g"]).succeeded().contains("would delete group g"));
+    assert!(group(&["delete-offsets", "g", "t:0"]).succeeded().contains("would delete offset"));
+    assert_eq!(group(&["export", "g"]).succeeded().lines().count(), 2);
+    group(&["delete-offsets", "g", "t:0", "--execute"]).succeeded();
+    assert_eq!(group(&["export", "g"]).succeeded().lines().count(), 1);
+    group(&["delete", "g", "--execute"]).succeeded();
     assert!(group(&["describe", "g"]).failed(1).contains("group g does not exist"));
     assert!(group(&["delete", "g", "--execute"]).failed(1).contains("group g does not exist"));
-    assert_eq!(group(&["list"]).well(), "");
+    assert_eq!(group(&["list"]).succeeded(), "");
 }
 
 #[test]
@@ -338,8 +340,8 @@ fn a_group_is_moved_in_a_directory_without_a_server() {
     std::fs::write(&lines, "a\nb\nc\n").unwrap();
     let node = dir.path().join("node");
     let on_node = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(&node));
-    on_node(&["produce", "t", lines.to_str().unwrap()]).well();
-    on_node(&["groups", "reset", "g", "t", "--to", "2", "--execute"]).well();
+    on_node(&["produce", "t", lines.to_str().unwrap()]).succeeded();
+    on_node(&["groups", "reset", "g", "t", "--to", "2", "--execute"]).succeeded();
     let lag = on_node(&["groups", "lag", "g", "--json"]).json();
     assert_eq!((&lag[0]["current"], &lag[0]["lag"]), (&2.into(), &1.into()));
     let listed = on_node(&["groups", "list", "--type", "simple", "--json"]).json();
@@ -351,11 +353,11 @@ fn a_transaction_marker_behind_the_last_record_is_no_lag() {
     let broker = serving();
     let lines = broker.dir().join("lines");
     std::fs::write(&lines, "a\nb\n").unwrap();
-    broker.ask(&["produce", "t", "-p", "0", "--transactional-id", "x", lines.to_str().unwrap()]).well();
-    assert_eq!(broker.ask(&["consume", "t", "-c", "2"]).well(), "a\nb\n");
+    broker.run(&["produce", "t", "-p", "0", "--transactional-id", "x", lines.to_str().unwrap()]).succeeded();
+    assert_eq!(broker.run(&["consume", "t", "-c", "2"]).succeeded(), "a\nb\n");
     for (committed, code) in [("1", 4), ("2", 0)] {
-        broker.ask(&["groups", "reset", "g", "t:0", "--to", committed, "--execute"]).well();
+        broker.run(&["groups", "reset", "g", "t:0", "--to", committed, "--execute"]).succeeded();
         let lag = ["groups", "lag", "g", "--fail-above", "0"];
-        assert_eq!([broker.ask(&lag).code, broker.read(&lag).code], [Some(code); 2], "at {committed}");
+        assert_eq!([broker.run(&lag).code, broker.read(&lag).code], [Some(code); 2], "at {committed}");
     }
 }

@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 
 use crate::support::ports::closed_port;
 use crate::support::random::Random;
-use crate::support::{NO_CLIENT_TIMEOUTS, Process, Serving, klamm, raw_output};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Server, klamm, raw_output};
 
 /// Records with all that a record can have, lengths first: what it prints it reads.
 const EVERYTHING: &str = "%T{big64}%K{big32}%k%V{big32}%v%H{big16}%h{%K{big32}%k%V{big32}%v}";
@@ -21,7 +21,7 @@ fn pipe(dir: &Path, arguments: &[&str], input: &[u8]) -> Output {
 }
 
 #[track_caller]
-fn well(ended: Output) -> Vec<u8> {
+fn succeeded(ended: Output) -> Vec<u8> {
     assert_eq!(ended.status.code(), Some(0), "{}", String::from_utf8_lossy(&ended.stderr));
     ended.stdout
 }
@@ -43,8 +43,8 @@ fn many(release: u64) -> u64 {
 fn a_million_lines_come_back_identical() {
     let dir = tempfile::tempdir().unwrap();
     let lines = sequence(many(1_000_000));
-    well(pipe(dir.path(), &["produce", "t"], &lines));
-    let back = well(pipe(dir.path(), &["consume", "t", "-e"], b""));
+    succeeded(pipe(dir.path(), &["produce", "t"], &lines));
+    let back = succeeded(pipe(dir.path(), &["consume", "t", "-e"], b""));
     assert!(back == lines, "{} bytes went in, {} came out", lines.len(), back.len());
 }
 
@@ -89,14 +89,14 @@ fn random_binary_records_survive_lengths_json_and_every_codec() {
     let mut random = Random::new();
     let records = random_records(&mut random, many(100_000));
     // The timestamps are of any day: a topic refuses those of the future, so they are of the past.
-    well(pipe(dir.path(), &["produce", "a", "-f", EVERYTHING], &records));
-    let back = well(pipe(dir.path(), &["consume", "a", "-e", "-f", EVERYTHING], b""));
+    succeeded(pipe(dir.path(), &["produce", "a", "-f", EVERYTHING], &records));
+    let back = succeeded(pipe(dir.path(), &["consume", "a", "-e", "-f", EVERYTHING], b""));
     assert!(back == records, "lengths; seed {}", random.seed);
-    let json = well(pipe(dir.path(), &["consume", "a", "-e", "--json"], b""));
+    let json = succeeded(pipe(dir.path(), &["consume", "a", "-e", "--json"], b""));
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         let topic = format!("b-{codec}");
-        well(pipe(dir.path(), &["produce", &topic, "--json", "-z", codec], &json));
-        let back = well(pipe(dir.path(), &["consume", &topic, "-e", "-f", EVERYTHING], b""));
+        succeeded(pipe(dir.path(), &["produce", &topic, "--json", "-z", codec], &json));
+        let back = succeeded(pipe(dir.path(), &["consume", &topic, "-e", "-f", EVERYTHING], b""));
         assert!(back == records, "JSON, {codec}; seed {}", random.seed);
     }
 }
@@ -116,10 +116,10 @@ fn random_binary_records_survive_delimiters() {
     }
     let flags = ["-K", "\\x00:", "-D", "\\xff\\x00\\xfe", "-Z"];
     let send: Vec<&str> = ["produce", "t"].into_iter().chain(flags).collect();
-    well(pipe(dir.path(), &send, &records));
+    succeeded(pipe(dir.path(), &send, &records));
     // Nulls print as nothing unless -Z asks for a word.
     let read: Vec<&str> = ["consume", "t", "-e"].into_iter().chain(flags[..4].iter().copied()).collect();
-    let back = well(pipe(dir.path(), &read, b""));
+    let back = succeeded(pipe(dir.path(), &read, b""));
     assert!(back == records, "seed {}", random.seed);
 }
 
@@ -133,9 +133,9 @@ fn a_file_is_one_record_and_comes_back_byte_for_byte() {
     std::fs::write(&empty, b"").unwrap();
     let log = dir.path().join("log");
     let paths = [file.to_str().unwrap(), empty.to_str().unwrap()];
-    well(pipe(&log, &["produce", "t", paths[0], paths[1], "-D", "", "-H", "type=x"], b""));
-    assert!(well(pipe(&log, &["consume", "t", "-c", "1", "-D", ""], b"")) == picture);
-    let sizes = well(pipe(&log, &["consume", "t", "-e", "-f", "%S %h\\n"], b""));
+    succeeded(pipe(&log, &["produce", "t", paths[0], paths[1], "-D", "", "-H", "type=x"], b""));
+    assert!(succeeded(pipe(&log, &["consume", "t", "-c", "1", "-D", ""], b"")) == picture);
+    let sizes = succeeded(pipe(&log, &["consume", "t", "-e", "-f", "%S %h\\n"], b""));
     assert_eq!(String::from_utf8(sizes).unwrap(), "700000 type=x\n0 type=x\n");
 }
 
@@ -151,7 +151,7 @@ fn what_cannot_be_sent_is_named_by_its_line_and_the_rest_is_sent() {
     assert_eq!(ended.status.code(), Some(1), "{complaint}");
     assert!(complaint.contains("stdin:2: ") && complaint.contains("stdin:3: "), "{complaint}");
     assert!(complaint.contains("2 of 4 records were not acknowledged"), "{complaint}");
-    assert_eq!(well(pipe(dir.path(), &["consume", "t", "-e", "-K", ":"], b"")), b"a:1\nb:2\n");
+    assert_eq!(succeeded(pipe(dir.path(), &["consume", "t", "-e", "-K", ":"], b"")), b"a:1\nb:2\n");
 }
 
 #[test]
@@ -167,11 +167,11 @@ fn ranges_tails_filters_and_counts_print_what_they_say() {
         )
         .unwrap();
     }
-    well(pipe(dir.path(), &["produce", "t", "--json"], records.as_bytes()));
+    succeeded(pipe(dir.path(), &["produce", "t", "--json"], records.as_bytes()));
     let offsets = |arguments: &[&str]| {
         let all: Vec<&str> =
             ["consume", "t", "-e", "-f", "%o "].into_iter().chain(arguments.iter().copied()).collect();
-        String::from_utf8(well(pipe(dir.path(), &all, b""))).unwrap()
+        String::from_utf8(succeeded(pipe(dir.path(), &all, b""))).unwrap()
     };
     assert_eq!(offsets(&["-o", "3:6"]), "3 4 5 ");
     assert_eq!(offsets(&["-o", "-2"]), "98 99 ");
@@ -194,7 +194,7 @@ fn committed_records_alone_are_read_from_a_directory_of_kafka_and_the_end_is_exa
     let kafka = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean");
     let count = |arguments: &[&str]| {
         let all: Vec<&str> = ["consume", "-e"].into_iter().chain(arguments.iter().copied()).collect();
-        well(pipe(&kafka, &all, b"")).iter().filter(|&&byte| byte == b'\n').count()
+        succeeded(pipe(&kafka, &all, b"")).iter().filter(|&&byte| byte == b'\n').count()
     };
     // Six transactions of four records, the second and the fifth taken back.
     let committed = count(&["transactions"]);
@@ -209,7 +209,7 @@ fn committed_records_alone_are_read_from_a_directory_of_kafka_and_the_end_is_exa
 #[test]
 fn wrong_usage_is_2_and_what_is_not_there_is_1() {
     let dir = tempfile::tempdir().unwrap();
-    well(pipe(dir.path(), &["produce", "t"], b"x\n"));
+    succeeded(pipe(dir.path(), &["produce", "t"], b"x\n"));
     for (arguments, code, named) in [
         (&["consume", "gone", "-e"][..], 1, "gone"),
         (&["consume", "t", "-e", "-p", "7"], 1, "partition 7"),
@@ -229,14 +229,14 @@ fn wrong_usage_is_2_and_what_is_not_there_is_1() {
         assert_eq!(ended.status.code(), Some(code), "{arguments:?}: {said}");
         assert!(said.contains(named), "{arguments:?}: {said}");
     }
-    assert_eq!(well(pipe(dir.path(), &["consume", "t", "-e"], b"")), b"x\n", "nothing of that was sent");
+    assert_eq!(succeeded(pipe(dir.path(), &["consume", "t", "-e"], b"")), b"x\n", "nothing of that was sent");
 }
 
 #[test]
 fn a_missing_topic_is_not_made_by_reading_it() {
-    let serving = Serving::start(&[]);
-    serving.ask(&["consume", "gone", "-e"]).failed(1);
-    assert_eq!(serving.ask(&["topics", "list"]).well(), "");
+    let serving = Server::start(&[]);
+    serving.run(&["consume", "gone", "-e"]).failed(1);
+    assert_eq!(serving.run(&["topics", "list"]).succeeded(), "");
 }
 
 #[test]
@@ -250,14 +250,14 @@ fn an_unreachable_broker_is_said_within_the_timeout() {
     }
 }
 
-fn spawn(serving: &Serving, arguments: &[&str]) -> Process {
+fn spawn(serving: &Server, arguments: &[&str]) -> Process {
     Process::with_input(klamm().args(arguments).args(["-b", serving.address()]), "")
 }
 
 #[test]
 fn a_pause_of_the_input_sends_what_came_and_a_follower_prints_it() {
-    let serving = Serving::start(&[]);
-    serving.ask(&["topics", "create", "t"]).well();
+    let serving = Server::start(&[]);
+    serving.run(&["topics", "create", "t"]).succeeded();
     let mut follower = spawn(&serving, &["consume", "t"]);
     let mut producer = spawn(&serving, &["produce", "t", "--report"]);
     for number in 0..3 {
@@ -265,26 +265,26 @@ fn a_pause_of_the_input_sends_what_came_and_a_follower_prints_it() {
         assert_eq!(producer.line(), format!("t\t0\t{number}"));
         assert_eq!(follower.line(), format!("line {number}"));
     }
-    producer.finish().well();
+    producer.finish().succeeded();
     follower.stop_with(Signal::SIGINT).failed(130);
 }
 
 #[test]
 fn an_interrupted_producer_flushes_what_it_read() {
-    let serving = Serving::start(&[]);
+    let serving = Server::start(&[]);
     let mut producer = spawn(&serving, &["produce", "t", "-T", "-X", "linger.ms=600000"]);
     assert!(producer.write("one\ntwo\n"));
     // Its echo shows that it has read them; they are not sent yet.
     producer.line();
     producer.signal(Signal::SIGINT);
     producer.wait().failed(130);
-    assert_eq!(serving.ask(&["consume", "t", "-e"]).well(), "one\ntwo\n");
+    assert_eq!(serving.run(&["consume", "t", "-e"]).succeeded(), "one\ntwo\n");
 }
 
 #[test]
 fn a_reader_that_leaves_ends_consume_quietly() {
     let dir = tempfile::tempdir().unwrap();
-    well(pipe(dir.path(), &["produce", "t"], &sequence(50_000)));
+    succeeded(pipe(dir.path(), &["produce", "t"], &sequence(50_000)));
     let (reader, writer) = std::io::pipe().unwrap();
     let child = klamm()
         .args(["consume", "t", "-e", "-d"])
@@ -305,11 +305,11 @@ fn a_reader_that_leaves_ends_consume_quietly() {
 fn keys_land_where_javas_client_puts_them() {
     // From Kafka 4.3.1's own producer: murmur2 of each key over ten partitions.
     let dir = tempfile::tempdir().unwrap();
-    let serving = Serving::start(&["--set", "num.partitions=10"]);
+    let serving = Server::start(&["--set", "num.partitions=10"]);
     let input = dir.path().join("keys");
     std::fs::write(&input, "21:a\nfoobar:b\nabc:c\n").unwrap();
-    serving.ask(&["produce", "t", input.to_str().unwrap(), "-K", ":"]).well();
-    let placed = serving.ask(&["consume", "t", "-e", "-f", "%k %p\\n"]).well();
+    serving.run(&["produce", "t", input.to_str().unwrap(), "-K", ":"]).succeeded();
+    let placed = serving.run(&["consume", "t", "-e", "-f", "%k %p\\n"]).succeeded();
     let mut placed: Vec<&str> = placed.lines().collect();
     placed.sort_unstable();
     let partition = |hash: i32| (hash & 0x7fff_ffff) % 10;

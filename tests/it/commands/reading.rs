@@ -6,21 +6,21 @@ use std::path::Path;
 use klamm_client::{Bootstrap, ClientOptions, Cluster, Committed, ConsumerGroupMetadata, Group};
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::support::{Process, Serving, eventually_blocking, klamm, run};
+use crate::support::{Process, Server, eventually_blocking, klamm, run};
 
-fn serving() -> Serving {
-    let broker = Serving::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
-    broker.ask(&["topics", "create", "t"]).well();
+fn serving() -> Server {
+    let broker = Server::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
+    broker.run(&["topics", "create", "t"]).succeeded();
     broker
 }
 
-fn produce(broker: &Serving, values: &[&str], more: &[&str]) {
+fn produce(broker: &Server, values: &[&str], more: &[&str]) {
     let file = broker.dir().join("lines");
     std::fs::write(&file, values.iter().map(|value| format!("{value}\n")).collect::<String>()).unwrap();
-    broker.ask(&[&["produce", "t", file.to_str().unwrap()], more].concat()).well();
+    broker.run(&[&["produce", "t", file.to_str().unwrap()], more].concat()).succeeded();
 }
 
-fn follow(broker: &Serving, more: &[&str]) -> Process {
+fn follow(broker: &Server, more: &[&str]) -> Process {
     Process::start(klamm().args(["consume", "t", "-u", "-b", broker.address()]).args(more))
 }
 
@@ -35,8 +35,8 @@ fn a_topic_that_is_made_again_under_its_reader_is_read_from_its_beginning() {
         produce(&broker, &["1", "2", "3", "4", "5"], &[]);
         let follower = follow(&broker, reader);
         assert_eq!(follower.lines(5), ["1", "2", "3", "4", "5"]);
-        broker.ask(&["topics", "delete", "t", "--execute"]).well();
-        broker.ask(&["topics", "create", "t"]).well();
+        broker.run(&["topics", "delete", "t", "--execute"]).succeeded();
+        broker.run(&["topics", "create", "t"]).succeeded();
         produce(&broker, &["a", "b", "c"], &[]);
         assert_eq!(follower.lines(3), ["a", "b", "c"], "{reader:?}");
     }
@@ -49,21 +49,21 @@ fn a_groups_member_reads_a_topic_that_comes_back_after_it_was_seen_missing() {
         produce(&broker, &["1", "2"], &[]);
         let follower = follow(&broker, reader);
         assert_eq!(follower.lines(2), ["1", "2"]);
-        broker.ask(&["topics", "delete", "t", "--execute"]).well();
+        broker.run(&["topics", "delete", "t", "--execute"]).succeeded();
         let has_partitions = || {
-            let described = broker.ask(&["groups", "describe", "g", "--json"]).json();
+            let described = broker.run(&["groups", "describe", "g", "--json"]).json();
             !described[0]["members"][0]["assignment"].as_object().unwrap().is_empty()
         };
         eventually_blocking("the member has lost its partitions", || !has_partitions());
-        broker.ask(&["topics", "create", "t"]).well();
+        broker.run(&["topics", "create", "t"]).succeeded();
         produce(&broker, &["a"], &[]);
         assert_eq!(follower.lines(1), ["a"], "{reader:?}");
     }
 }
 
 /// A broker that always listens at the same address.
-fn serve_at(dir: &Path) -> Serving {
-    Serving::at(&dir.join("node"), &["--set", "group.initial.rebalance.delay.ms=0", "--listen", &at(dir)])
+fn serve_at(dir: &Path) -> Server {
+    Server::at(&dir.join("node"), &["--set", "group.initial.rebalance.delay.ms=0", "--listen", &at(dir)])
 }
 
 fn at(dir: &Path) -> String {
@@ -75,7 +75,7 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
     std::fs::write(&lines, "1\n2\n").unwrap();
-    let ask = |arguments: &[&str]| run(klamm().args(arguments).args(["-b", &at(dir.path())])).well();
+    let ask = |arguments: &[&str]| run(klamm().args(arguments).args(["-b", &at(dir.path())])).succeeded();
     let broker = serve_at(dir.path());
     ask(&["topics", "create", "t"]);
     ask(&["produce", "t", lines.to_str().unwrap()]);
@@ -90,7 +90,7 @@ fn a_groups_member_reads_on_after_all_brokers_were_gone() {
     assert_eq!(follower.lines(2), ["1", "2"]);
 }
 
-fn commit(broker: &Serving, offset: i64) {
+fn commit(broker: &Server, offset: i64) {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let outcomes = runtime.block_on(async {
         let bootstrap = Bootstrap::parse(broker.address()).unwrap();
@@ -112,14 +112,14 @@ fn a_commit_beyond_the_logs_end_is_out_of_range_with_and_without_an_end() {
         let broker = serving();
         produce(&broker, &["1", "2", "3"], &[]);
         commit(&broker, 10);
-        let lag = broker.ask(&["groups", "lag", "g", "--json"]).json();
+        let lag = broker.run(&["groups", "lag", "g", "--json"]).json();
         assert_eq!(lag[0]["lag"], serde_json::Value::Null);
-        let judged = broker.ask(&["groups", "lag", "g", "--total", "--fail-above", "0"]).failed(4);
+        let judged = broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).failed(4);
         assert!(judged.contains("t-0 ends at 3, before the committed offset 10"), "{judged}");
-        let said = broker.ask(&[&["consume", "t", "-e"], protocol].concat());
+        let said = broker.run(&[&["consume", "t", "-e"], protocol].concat());
         assert!(said.err.contains("t-0: offset 10 is out of range"), "{said:?}");
-        assert_eq!(said.well(), "1\n2\n3\n", "{protocol:?}");
-        broker.ask(&["groups", "lag", "g", "--total", "--fail-above", "0"]).well();
+        assert_eq!(said.succeeded(), "1\n2\n3\n", "{protocol:?}");
+        broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).succeeded();
     }
 }
 
@@ -128,10 +128,10 @@ fn lag_counts_no_records_that_are_gone() {
     let broker = serving();
     produce(&broker, &["x"; 100], &[]);
     commit(&broker, 10);
-    broker.ask(&["offsets", "trim", "t:0=95", "--execute"]).well();
-    assert_eq!(broker.ask(&["groups", "lag", "g", "--json"]).json()[0]["lag"], 5);
-    broker.ask(&["offsets", "trim", "t:0=100", "--execute"]).well();
-    broker.ask(&["groups", "lag", "g", "--total", "--fail-above", "0"]).well();
+    broker.run(&["offsets", "trim", "t:0=95", "--execute"]).succeeded();
+    assert_eq!(broker.run(&["groups", "lag", "g", "--json"]).json()[0]["lag"], 5);
+    broker.run(&["offsets", "trim", "t:0=100", "--execute"]).succeeded();
+    broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).succeeded();
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn a_window_of_time_has_the_records_that_came_late() {
         (format!("@{day}13:05:00Z:@{day}13:05:40Z"), "2\n"),
     ] {
         let asked = ["consume", "t", "-o", &range];
-        assert_eq!(broker.ask(&asked).well(), expected, "{range}");
-        assert_eq!(broker.read(&asked).well(), expected, "{range} of the directory");
+        assert_eq!(broker.run(&asked).succeeded(), expected, "{range}");
+        assert_eq!(broker.read(&asked).succeeded(), expected, "{range} of the directory");
     }
 }
 
@@ -160,11 +160,11 @@ fn records_of_old_formats_are_read_from_a_directory() {
     for folder in ["magic-0-0", "magic-1-0"] {
         let dir = tempfile::tempdir().unwrap();
         let on_dir = |arguments: &[&str]| run(klamm().args(arguments).arg("-d").arg(dir.path()));
-        on_dir(&["topics", "create", "t"]).well();
+        on_dir(&["topics", "create", "t"]).succeeded();
         let segment = "00000000000000000000.log";
         let old = format!("testdata/kafka/old-magic/{folder}/{segment}");
         std::fs::copy(old, dir.path().join("t-0").join(segment)).unwrap();
-        let said = on_dir(&["consume", "t", "-e", "-f", "%o %k %s\n"]).well();
+        let said = on_dir(&["consume", "t", "-e", "-f", "%o %k %s\n"]).succeeded();
         assert!(said.starts_with("0 k0 v0\n1  v1\n2 k2 \n") && said.lines().count() > 3, "{folder}: {said}");
     }
 }

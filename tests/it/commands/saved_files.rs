@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::process::Stdio;
 
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 /// UTF-16 as Windows saves it, with its mark.
 fn utf16(text: &str) -> Vec<u8> {
@@ -29,7 +29,7 @@ impl Desk {
     }
 
     /// `klamm`, on the log directory, with `stdin` from a file.
-    fn klamm(&self, arguments: &[&str], stdin: Option<&str>) -> Said {
+    fn klamm(&self, arguments: &[&str], stdin: Option<&str>) -> CommandOutput {
         let input = stdin.map_or(Stdio::null(), |path| File::open(path).unwrap().into());
         run(klamm().args(arguments).arg("-d").arg(self.0.path().join("data")).stdin(input))
     }
@@ -40,7 +40,7 @@ impl Desk {
         let input = self.save("input", content);
         let sent = self.klamm(&[&["produce", topic], flags].concat(), Some(&input));
         assert_eq!(sent.code, Some(0), "{sent:?}");
-        let read = self.klamm(&["consume", topic, "-e", "-f", "%k=%v|"], None).well();
+        let read = self.klamm(&["consume", topic, "-e", "-f", "%k=%v|"], None).succeeded();
         (read, sent.err)
     }
 }
@@ -79,8 +79,11 @@ fn utf16_is_refused_before_anything_is_sent_with_the_command_that_mends_it() {
         assert!(said.contains("UTF-16") && said.contains("iconv -f UTF-16 -t UTF-8"), "{said}");
         assert_eq!(said.lines().count(), 1, "{said}");
     }
-    desk.klamm(&["produce", "t", "-D", ""], Some(&wide)).well();
-    assert_eq!(desk.klamm(&["consume", "t", "-e", "-f", "%v{hex}|"], None).well(), "fffe61000a0062000a00|");
+    desk.klamm(&["produce", "t", "-D", ""], Some(&wide)).succeeded();
+    assert_eq!(
+        desk.klamm(&["consume", "t", "-e", "-f", "%v{hex}|"], None).succeeded(),
+        "fffe61000a0062000a00|"
+    );
     let unmarked = desk.save("unmarked.txt", b"a\0b\0\n\0");
     let said = desk.klamm(&["produce", "t", &unmarked], None).failed(1);
     assert!(said.contains("iconv -f UTF-16LE -t UTF-8"), "{said}");
@@ -104,8 +107,8 @@ fn json_that_is_not_one_object_a_line_names_the_command_that_makes_it_so() {
 #[test]
 fn plans_offsets_and_properties_read_the_same_however_they_were_saved() {
     let desk = Desk::new();
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "t"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t"]).succeeded();
     let plan =
         r#"{"version":1,"partitions":[{"topic":"t","partition":0,"replicas":[1],"log_dirs":["any"]}]}"#;
     let printed = format!(
@@ -116,15 +119,15 @@ fn plans_offsets_and_properties_read_the_same_however_they_were_saved() {
     let save = [|text: &str| text.as_bytes().to_vec(), marked, utf16];
     for save in save {
         for plan in [plan, &printed] {
-            broker.ask(&["reassign", "run", &desk.save("plan.json", &save(plan))]).well();
+            broker.run(&["reassign", "run", &desk.save("plan.json", &save(plan))]).succeeded();
         }
         for offsets in offsets {
             let file = desk.save("offsets.csv", &save(offsets));
-            let shown = broker.ask(&["groups", "reset", "g", "--from-file", &file, "--csv"]).well();
+            let shown = broker.run(&["groups", "reset", "g", "--from-file", &file, "--csv"]).succeeded();
             assert_eq!(shown, "t,0,0\n");
         }
         let file = desk.save("client.properties", &save(properties));
-        assert_eq!(broker.ask(&["topics", "list", "--command-config", &file]).well(), "t\n");
+        assert_eq!(broker.run(&["topics", "list", "--command-config", &file]).succeeded(), "t\n");
     }
 }
 
@@ -136,7 +139,7 @@ fn a_file_of_client_properties_says_where_to_unless_a_flag_does() {
         run(klamm().args(["topics", "list", "--timeout", "100ms", "--command-config", &file]).args(more))
     };
     assert!(ask(&[]).failed(1).contains("127.0.0.1:1"));
-    assert!(ask(&["-d", "testdata/kafka/cluster-node"]).well().contains("replicated"));
+    assert!(ask(&["-d", "testdata/kafka/cluster-node"]).succeeded().contains("replicated"));
     let secret = desk.save("secret.properties", b"security.protocol=SASL_SSL\n");
     let refused = run(klamm().args(["topics", "list", "--command-config", &secret]));
     assert!(refused.failed(2).contains("sasl.mechanism"));
@@ -144,16 +147,16 @@ fn a_file_of_client_properties_says_where_to_unless_a_flag_does() {
 
 #[test]
 fn names_that_clients_choose_cannot_draw_on_the_terminal() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "t"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t"]).succeeded();
     let (chosen, shown) = ("g\x1b[2J\n\u{202e}x", "g\\u{1b}[2J\\n\\u{202e}x");
-    broker.ask(&["consume", "t", "-e", "-g", chosen, "-X", "group.protocol=consumer"]).well();
-    let table = broker.ask(&["groups", "list"]).well();
+    broker.run(&["consume", "t", "-e", "-g", chosen, "-X", "group.protocol=consumer"]).succeeded();
+    let table = broker.run(&["groups", "list"]).succeeded();
     assert!(table.contains(shown) && table.lines().count() == 2, "{table}");
-    let listed = broker.ask(&["groups", "list", "--json"]);
+    let listed = broker.run(&["groups", "list", "--json"]);
     assert!(!listed.out.contains(['\x1b', '\u{202e}']), "{listed:?}");
     assert_eq!(listed.json()[0]["group"], chosen);
-    let refused = broker.ask(&["groups", "describe", &format!("{chosen}?")]).failed(1);
+    let refused = broker.run(&["groups", "describe", &format!("{chosen}?")]).failed(1);
     assert!(refused.contains(shown) && refused.lines().count() == 1, "{refused}");
     // A file's name is somebody's choice too; records stay what they are.
     let desk = Desk::new();

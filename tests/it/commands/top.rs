@@ -8,13 +8,13 @@ use nix::pty::{OpenptyResult, Winsize, openpty};
 use nix::sys::signal::Signal;
 use nix::sys::termios::{Termios, tcgetattr};
 
-use crate::support::{Deadline, Serving, klamm, send_signal};
+use crate::support::{Deadline, Server, klamm, send_signal};
 
 #[test]
 fn each_round_is_a_json_object() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "orders", "-p", "3"]).well();
-    let rounds = broker.ask(&["top", "--json", "-c", "2", "-i", "100ms"]).json();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "orders", "-p", "3"]).succeeded();
+    let rounds = broker.run(&["top", "--json", "-c", "2", "-i", "100ms"]).json();
     assert_eq!(rounds.len(), 2);
     let round = &rounds[0];
     assert_eq!((&round["partitions"], &round["partitions_not_in_sync"]), (&3.into(), &0.into()), "{round}");
@@ -28,10 +28,10 @@ fn each_round_is_a_json_object() {
 
 #[test]
 fn one_round_has_rates() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "orders"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "orders"]).succeeded();
     // At its own pace: nobody knows how fast anything is before the second look.
-    let round = &broker.ask(&["top", "--json", "-c", "1"]).json()[0];
+    let round = &broker.run(&["top", "--json", "-c", "1"]).json()[0];
     let topic = &round["topics"][0];
     for rate in [&round["records_per_second"], &round["bytes_per_second"], &topic["records_per_second"]] {
         assert_eq!(*rate, 0.0, "{round}");
@@ -40,9 +40,9 @@ fn one_round_has_rates() {
 
 #[test]
 fn a_pipe_gets_tables_once() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "orders"]).well();
-    let said = broker.ask(&["top", "-i", "100ms"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "orders"]).succeeded();
+    let said = broker.run(&["top", "-i", "100ms"]).succeeded();
     assert!(
         said.starts_with("BROKER  ADDRESS") && said.lines().any(|line| line.starts_with("orders ")),
         "{said}"
@@ -60,7 +60,7 @@ struct Shown {
 }
 
 impl Shown {
-    fn start(broker: &Serving) -> Self {
+    fn start(broker: &Server) -> Self {
         let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
         let OpenptyResult { master, slave } = openpty(&size, None).unwrap();
         let end = || Stdio::from(slave.try_clone().unwrap());
@@ -95,8 +95,8 @@ impl Shown {
 
 #[test]
 fn the_terminal_is_given_back_by_keys_and_by_signals() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "orders"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "orders"]).succeeded();
     let mut shown = Shown::start(&broker);
     shown.await_text("orders");
     // Into the topic, and back.
@@ -114,8 +114,8 @@ fn the_terminal_is_given_back_by_keys_and_by_signals() {
 
 #[test]
 fn a_cluster_that_is_gone_is_said_to_be() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "orders"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "orders"]).succeeded();
     let mut shown = Shown::start(&broker);
     shown.await_text("orders");
     drop(broker);

@@ -7,13 +7,13 @@ use std::sync::LazyLock;
 
 use tempfile::TempDir;
 
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
-fn serve(dirs: &[PathBuf]) -> Serving {
+fn serve(dirs: &[PathBuf]) -> Server {
     let mut command = klamm();
     command.args(["serve", "--listen", "127.0.0.1:0"]);
     dirs.iter().for_each(|dir| _ = command.arg("-d").arg(dir));
-    Serving::of(&mut command)
+    Server::of(&mut command)
 }
 
 fn dirs_in(folder: &TempDir) -> [PathBuf; 2] {
@@ -34,9 +34,9 @@ fn stopped() -> (TempDir, [PathBuf; 2]) {
     static MADE: LazyLock<TempDir> = LazyLock::new(|| {
         let folder = tempfile::tempdir().unwrap();
         let server = serve(&dirs_in(&folder));
-        server.ask(&["topics", "create", "plain", "-p", "4"]).well();
+        server.run(&["topics", "create", "plain", "-p", "4"]).succeeded();
         for partition in ["0", "1", "2", "3"] {
-            server.ask(&["produce", "plain", "-p", partition, "Cargo.toml"]).well();
+            server.run(&["produce", "plain", "-p", partition, "Cargo.toml"]).succeeded();
         }
         server.stop();
         folder
@@ -47,7 +47,7 @@ fn stopped() -> (TempDir, [PathBuf; 2]) {
     (folder, dirs)
 }
 
-fn verify(arguments: &[&str], dirs: &[PathBuf]) -> Said {
+fn verify(arguments: &[&str], dirs: &[PathBuf]) -> CommandOutput {
     run(klamm().arg("verify").args(arguments).args(dirs))
 }
 
@@ -85,9 +85,9 @@ fn nothing_is_found_in_the_directories_of_a_healthy_node_stopped_running_or_kill
     let (_folder, dirs) = stopped();
     assert!(!is_sound(&dirs).contains("note:"));
     let server = serve(&dirs);
-    server.ask(&["topics", "create", "later", "-p", "6"]).well();
+    server.run(&["topics", "create", "later", "-p", "6"]).succeeded();
     is_sound(&dirs);
-    server.ask(&["topics", "delete", "later"]).well();
+    server.run(&["topics", "delete", "later"]).succeeded();
     is_sound(&dirs);
     drop(server);
     is_sound(&dirs);

@@ -11,43 +11,43 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use serde_json::{Value, json};
 
-use crate::support::{Process, Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Process, Server, klamm, run};
 
 /// Prints a record with its delivery count, and leaves the record in `$job`.
 const TELL: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
 
 /// A broker with these jobs in topic `t`.
-fn queue(jobs: &str, flags: &[&str]) -> Serving {
-    let broker = Serving::start(&[
+fn queue(jobs: &str, flags: &[&str]) -> Server {
+    let broker = Server::start(&[
         "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "--set=allow.everyone.if.no.acl.found=true",
         "--set=offsets.topic.num.partitions=1",
         "--set=share.coordinator.state.topic.num.partitions=1",
         "--set=group.share.min.record.lock.duration.ms=1000",
     ]);
-    produce(&broker, jobs, flags).well();
+    produce(&broker, jobs, flags).succeeded();
     broker
 }
 
-fn produce(broker: &Serving, jobs: &str, flags: &[&str]) -> Said {
+fn produce(broker: &Server, jobs: &str, flags: &[&str]) -> CommandOutput {
     let file = broker.dir().join("jobs");
     fs::write(&file, jobs).unwrap();
-    broker.ask(&[&["produce", "t", file.to_str().unwrap()], flags].concat())
+    broker.run(&[&["produce", "t", file.to_str().unwrap()], flags].concat())
 }
 
-fn worker(broker: &Serving, flags: &[&str], words: &[&str]) -> Command {
+fn worker(broker: &Server, flags: &[&str], words: &[&str]) -> Command {
     let mut command = klamm();
     command.args(["work", "t", "-g", "g", "-b", broker.address()]).args(flags).arg("--").args(words);
     command.current_dir(broker.dir());
     command
 }
 
-fn work(broker: &Serving, flags: &[&str], script: &str) -> Said {
+fn work(broker: &Server, flags: &[&str], script: &str) -> CommandOutput {
     run(&mut worker(broker, flags, &["sh", "-c", script]))
 }
 
-fn lag(broker: &Serving) -> Value {
-    broker.ask(&["groups", "lag", "--total", "--json"]).json()[0]["lag"].take()
+fn lag(broker: &Server) -> Value {
+    broker.run(&["groups", "lag", "--total", "--json"]).json()[0]["lag"].take()
 }
 
 /// A worker whose commands each wait for a line from `gate`.
@@ -58,7 +58,7 @@ struct Held {
 
 impl Held {
     /// Returns when `jobs` commands run.
-    fn start(broker: &Serving, jobs: usize) -> Self {
+    fn start(broker: &Server, jobs: usize) -> Self {
         let path = broker.dir().join("gate");
         mkfifo(&path, Mode::S_IRWXU).unwrap();
         let gate = File::options().read(true).write(true).open(path).unwrap();
@@ -80,9 +80,9 @@ impl Held {
 fn jobs_that_came_before_the_group_are_done_once_and_none_is_fetched_ahead() {
     // The markers of transactions are gaps between the jobs.
     let broker = queue("a\nb\nc\nd\ne\n", &["--transactional-id", "x", "--commit-every", "2"]);
-    assert_eq!(work(&broker, &["-c", "3"], TELL).well(), "a 1\nb 1\nc 1\n");
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "d 1\ne 1\n");
-    assert_eq!((work(&broker, &["-e"], TELL).well(), lag(&broker)), (String::new(), json!(0)));
+    assert_eq!(work(&broker, &["-c", "3"], TELL).succeeded(), "a 1\nb 1\nc 1\n");
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "d 1\ne 1\n");
+    assert_eq!((work(&broker, &["-e"], TELL).succeeded(), lag(&broker)), (String::new(), json!(0)));
 }
 
 #[test]
@@ -92,8 +92,8 @@ fn exit_codes_confirm_reject_and_give_back() {
         work(&broker, &["-e", "--retry-after=0s", "--dead-letters=dlq.t"], &format!("{TELL}; exit $job"));
     assert!(said.err.contains("t-0, offset 1, delivery 1: sh exited with code 2; rejected"), "{said:?}");
     assert!(said.err.contains("t-0, offset 2, delivery 5: sh exited with code 1; archived"), "{said:?}");
-    assert_eq!(said.well(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
-    assert_eq!(broker.ask(&["consume", "dlq.t", "-e"]).well(), "2\n1\n");
+    assert_eq!(said.succeeded(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
+    assert_eq!(broker.run(&["consume", "dlq.t", "-e"]).succeeded(), "2\n1\n");
     assert!(work(&broker, &["--dead-letters=failed"], TELL).failed(1).contains("such as dlq.failed"));
 }
 
@@ -108,16 +108,16 @@ fn a_job_that_exceeds_its_time_limit_is_ended_with_its_children_and_delivered_ag
         said.err.contains("offset 0, delivery 1: sh timed out after 3s (--job-timeout); released"),
         "{said:?}"
     );
-    assert_eq!(said.well(), "a 1\na 2\n");
+    assert_eq!(said.succeeded(), "a 1\na 2\n");
     assert!(work(&broker, &["--job-timeout=0"], TELL).failed(2).contains("omit it for no limit"));
 }
 
 #[test]
 fn a_record_that_waits_for_another_try_stays_locked_and_holds_nothing_up() {
     let broker = queue("a\nb\n", &[]);
-    broker.ask(&["configs", "set", "group:g", "share.record.lock.duration.ms=2000"]).well();
+    broker.run(&["configs", "set", "group:g", "share.record.lock.duration.ms=2000"]).succeeded();
     let script = format!("{TELL}; [ $job$KLAMM_DELIVERY_COUNT != a1 ]");
-    assert_eq!(work(&broker, &["-e", "--retry-after=3s"], &script).well(), "a 1\nb 1\na 2\n");
+    assert_eq!(work(&broker, &["-e", "--retry-after=3s"], &script).succeeded(), "a 1\nb 1\na 2\n");
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn keys_and_headers_of_any_kind_let_the_command_start() {
     let broker = queue(&format!("{plain}\n{odd}\n"), &["--json"]);
     let script = "echo $KLAMM_OFFSET $(env | grep -E '^KLAMM_(KEY|HEADER|OMITTED)' | sort)";
     assert_eq!(
-        run(worker(&broker, &["-c", "2"], &["sh", "-c", script]).env("KLAMM_KEY", "inherited")).well(),
+        run(worker(&broker, &["-c", "2"], &["sh", "-c", script]).env("KLAMM_KEY", "inherited")).succeeded(),
         "0 KLAMM_HEADER_TRACE_ID=7 KLAMM_KEY=k\n1 KLAMM_HEADER_A_B=c KLAMM_KEY_BASE64=AA== KLAMM_OMITTED=1\n"
     );
 }
@@ -146,13 +146,13 @@ fn a_command_that_cannot_be_started_leaves_the_queue_alone() {
     }
     // What a shell cannot start shows only with a record in hand.
     assert!(work(&broker, &["--retry-after=1h"], "./missing").failed(1).contains("every record would fail"));
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 2\n");
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\nb 2\n");
 }
 
 #[test]
 fn one_mistyped_job_does_not_end_the_worker() {
     let broker = queue("./missing\necho done\n", &[]);
-    assert_eq!(work(&broker, &["-c", "2", "--retry-after=1h"], "sh").well(), "done\n");
+    assert_eq!(work(&broker, &["-c", "2", "--retry-after=1h"], "sh").succeeded(), "done\n");
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn headers_that_come_to_the_same_variable_are_counted_as_omitted() {
         names.iter().zip(1..).map(|(key, value)| json!({"key": key, "value": format!("{value}")})).collect();
     let broker = queue(&format!("{}\n", json!({"value": "", "headers": headers})), &["--json"]);
     let script = "echo $KLAMM_HEADER_TRACE_ID $KLAMM_HEADER_______ $KLAMM_HEADER_A $KLAMM_OMITTED";
-    assert_eq!(work(&broker, &["-e"], script).well(), "2 4 6 3\n");
+    assert_eq!(work(&broker, &["-e"], script).succeeded(), "2 4 6 3\n");
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn a_command_that_never_succeeds_loses_no_job_however_often_it_is_run() {
         ("exit 127", &["-e", "-j", "4"]),
     ] {
         let broker = queue("a\nb\nc\nd\ne\nf\n", &[]);
-        broker.ask(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).well();
+        broker.run(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).succeeded();
         for _ in 0..3 {
             let said = work(&broker, &[flags, &["--retry-after=0s"]].concat(), script).failed(1);
             assert!(said.contains("'--allow-all-failures'") || script == "exit 127", "{script}: {said}");
@@ -203,7 +203,7 @@ fn a_late_success_lets_the_earlier_verdicts_count() {
 fn jobs_that_succeed_only_on_their_last_delivery_are_done() {
     let broker = queue("a\nb\nc\n", &[]);
     let said = work(&broker, &["-e", "--retry-after=10ms"], "[ $KLAMM_DELIVERY_COUNT = 5 ] && cat");
-    assert_eq!(said.well().lines().count(), 3);
+    assert_eq!(said.succeeded().lines().count(), 3);
 }
 
 #[test]
@@ -215,7 +215,7 @@ fn small_queues_dead_letters_and_the_flag_let_all_jobs_fail() {
         ("1\n2\n2\n", "--allow-all-failures"),
     ] {
         let broker = queue(jobs, &[]);
-        work(&broker, &["-e", "--retry-after=0s", flag], "exit $(cat)").well();
+        work(&broker, &["-e", "--retry-after=0s", flag], "exit $(cat)").succeeded();
         assert_eq!(lag(&broker), 0, "{flag}");
     }
 }
@@ -223,7 +223,7 @@ fn small_queues_dead_letters_and_the_flag_let_all_jobs_fail() {
 #[test]
 fn the_guard_ends_a_worker_whose_queue_is_longer_than_it_may_lock() {
     let broker = queue(&"job\n".repeat(150), &[]);
-    broker.ask(&["configs", "set", "group:g", "share.partition.max.record.locks=100"]).well();
+    broker.run(&["configs", "set", "group:g", "share.partition.max.record.locks=100"]).succeeded();
     assert!(
         work(&broker, &["-e", "--batch=50"], "exit 2").failed(1).contains("100 jobs returned to the queue")
     );
@@ -233,20 +233,21 @@ fn the_guard_ends_a_worker_whose_queue_is_longer_than_it_may_lock() {
 #[test]
 fn a_bad_job_in_a_batch_takes_none_of_other_partitions_with_it() {
     let broker = queue("bad\n", &[]);
-    broker.ask(&["topics", "alter", "t", "-p", "4"]).well();
+    broker.run(&["topics", "alter", "t", "-p", "4"]).succeeded();
     for partition in ["1", "2", "3"] {
-        produce(&broker, "good\n", &["-p", partition]).well();
+        produce(&broker, "good\n", &["-p", partition]).succeeded();
     }
-    work(&broker, &["-e", "--batch=10", "--retry-after=0s", "--dead-letters=dlq.t"], "! grep -qx bad").well();
-    assert_eq!(broker.ask(&["consume", "dlq.t", "-e"]).well(), "bad\n");
+    work(&broker, &["-e", "--batch=10", "--retry-after=0s", "--dead-letters=dlq.t"], "! grep -qx bad")
+        .succeeded();
+    assert_eq!(broker.run(&["consume", "dlq.t", "-e"]).succeeded(), "bad\n");
 }
 
 #[test]
 fn exit_ends_behind_a_delayed_record_although_jobs_keep_coming() {
     let broker = queue("later\n", &["--delay=1h"]);
-    produce(&broker, "now\n", &[]).well();
+    produce(&broker, "now\n", &[]).succeeded();
     let again = format!("echo; '{}' produce t -b {}", klamm().get_program().display(), broker.address());
-    let runs = work(&broker, &["-e", "-c", "1000"], &again).well().len();
+    let runs = work(&broker, &["-e", "-c", "1000"], &again).succeeded().len();
     assert!((1..1000).contains(&runs), "{runs}");
 }
 
@@ -255,8 +256,8 @@ fn a_closed_pipe_ends_the_worker_and_costs_no_job() {
     let broker = queue("a\nb\n", &[]);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).well();
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\nb 1\n");
+    run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).succeeded();
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\nb 1\n");
 }
 
 #[test]
@@ -266,7 +267,7 @@ fn an_interrupt_lets_what_runs_end_and_starts_nothing() {
     assert!(held.interrupt().starts_with("waiting for 2 command"));
     held.gate.write_all(b"\n\n").unwrap();
     assert_eq!(held.process.wait().code, Some(130));
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "c 1\n");
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "c 1\n");
 }
 
 #[test]
@@ -276,26 +277,26 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
     held.interrupt();
     held.interrupt();
     assert_eq!(held.process.wait().code, Some(130));
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "a 2\n");
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "a 2\n");
 }
 
 #[test]
 fn describe_shows_who_has_what_locked_and_what_is_delayed() {
     let broker = queue("", &["--at=now"]);
     assert!(produce(&broker, "later\n", &["--at=2100-01-01"]).failed(1).contains("retains records for 7d"));
-    broker.ask(&["configs", "set", "topic:t", "retention.ms=-1"]).well();
-    produce(&broker, "later\n", &["--at=2100-01-01"]).well();
-    produce(&broker, "now\n", &[]).well();
+    broker.run(&["configs", "set", "topic:t", "retention.ms=-1"]).succeeded();
+    produce(&broker, "later\n", &["--at=2100-01-01"]).succeeded();
+    produce(&broker, "now\n", &[]).succeeded();
     let _held = Held::start(&broker, 1);
-    let group = &broker.ask(&["groups", "describe", "g", "--json"]).json()[0];
+    let group = &broker.run(&["groups", "describe", "g", "--json"]).json()[0];
     let locked = &group["in_flight"][0]["records"][0];
     assert_eq!(
         json!([group["type"], locked["first"], locked["state"], locked["delivery_count"], locked["member"]]),
         json!(["share", 1, "acquired", 1, group["members"][0]["member"]])
     );
-    let text = broker.ask(&["groups", "describe", "g"]).well();
+    let text = broker.run(&["groups", "describe", "g"]).succeeded();
     assert!(text.ends_with("t-0: 1 delayed, the next until 2100-01-01T00:00:00Z\n"), "{text}");
-    assert!(broker.ask(&["groups", "reset", "g", "t", "--to=earliest"]).failed(1).contains("is in use"));
+    assert!(broker.run(&["groups", "reset", "g", "t", "--to=earliest"]).failed(1).contains("is in use"));
 }
 
 #[tokio::test]
@@ -306,7 +307,7 @@ async fn locks_are_shown_only_to_those_who_may_describe_group_and_topic() {
         let cluster = Cluster::connect(Bootstrap::parse(broker.address()).unwrap(), ClientOptions::default());
         let group = Group::new(&cluster.await.unwrap(), "g");
         assert_eq!(group.in_flight().await.unwrap().len(), 1);
-        broker.ask(&["acls", "deny", "User:ANONYMOUS", "describe", resource]).well();
+        broker.run(&["acls", "deny", "User:ANONYMOUS", "describe", resource]).succeeded();
         assert_eq!(group.in_flight().await.unwrap(), [], "{resource}");
     }
 }
@@ -314,40 +315,40 @@ async fn locks_are_shown_only_to_those_who_may_describe_group_and_topic() {
 #[test]
 fn delayed_records_come_when_they_are_due_and_only_to_a_topic_that_delays() {
     let broker = queue("later\n", &["--delay", "1h"]);
-    produce(&broker, "soon\n", &["--delay", "200ms"]).well();
-    assert_eq!(work(&broker, &["-c", "1"], TELL).well(), "soon 1\n");
+    produce(&broker, "soon\n", &["--delay", "200ms"]).succeeded();
+    assert_eq!(work(&broker, &["-c", "1"], TELL).succeeded(), "soon 1\n");
     let said = work(&broker, &["-e"], TELL);
     assert_eq!((said.code, &*said.out, &*said.err), (Some(0), "", "0 jobs done, 0 rejected, 0 archived\n"));
-    broker.ask(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).well();
+    broker.run(&["configs", "unset", "topic:t", "klamm.delivery.delay.enable"]).succeeded();
     assert!(produce(&broker, "x\n", &["--delay", "1h"]).failed(1).contains("'klamm configs set topic:t"));
 }
 
 #[test]
 fn every_command_counts_as_lag_only_what_is_not_finished() {
     let broker = queue("1\n0\n0\n0\n", &[]);
-    work(&broker, &["-c", "3", "--retry-after=1h"], "exit $(cat)").well();
+    work(&broker, &["-c", "3", "--retry-after=1h"], "exit $(cat)").succeeded();
     assert_eq!(lag(&broker), 2);
     let stored = &broker.read(&["groups", "describe", "g", "--json"]).json()[0];
     let tried = &stored["in_flight"][0]["records"][0]["delivery_count"];
     assert_eq!(json!([stored["type"], stored["offsets"][0]["lag"], tried]), json!(["share", 2, 1]));
-    assert_eq!(broker.ask(&["top", "--json", "-c", "1"]).json()[0]["groups"][0]["lag"], 2.0);
-    let page = broker.ask(&["metrics"]).well();
+    assert_eq!(broker.run(&["top", "--json", "-c", "1"]).json()[0]["groups"][0]["lag"], 2.0);
+    let page = broker.run(&["metrics"]).succeeded();
     assert!(page.contains("kafka_consumergroup_lag_sum{consumergroup=\"g\",topic=\"t\"} 2\n"), "{page}");
 }
 
 #[test]
 fn a_share_group_is_made_reset_and_deleted() {
     let broker = queue("a\nb\nc\n", &[]);
-    broker.ask(&["groups", "reset", "g", "t", "--share", "--to=2", "--execute"]).well();
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "c 1\n");
-    broker.ask(&["groups", "reset", "g", "--all-topics", "--shift-by=-2", "--execute"]).well();
-    assert_eq!(broker.ask(&["groups", "export", "g", "--csv"]).well(), "t,0,1\n");
-    assert_eq!(work(&broker, &["-e"], TELL).well(), "b 1\nc 1\n");
-    assert!(broker.ask(&["groups", "delete-offsets", "g", "t:0"]).failed(1).contains("whole topics"));
-    broker.ask(&["groups", "delete-offsets", "g", "t", "--execute"]).well();
-    assert_eq!(broker.ask(&["groups", "export", "g"]).well(), "");
-    broker.ask(&["groups", "delete", "g", "--execute"]).well();
-    broker.ask(&["groups", "reset", "g", "t", "--to=0", "--execute"]).well();
+    broker.run(&["groups", "reset", "g", "t", "--share", "--to=2", "--execute"]).succeeded();
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "c 1\n");
+    broker.run(&["groups", "reset", "g", "--all-topics", "--shift-by=-2", "--execute"]).succeeded();
+    assert_eq!(broker.run(&["groups", "export", "g", "--csv"]).succeeded(), "t,0,1\n");
+    assert_eq!(work(&broker, &["-e"], TELL).succeeded(), "b 1\nc 1\n");
+    assert!(broker.run(&["groups", "delete-offsets", "g", "t:0"]).failed(1).contains("whole topics"));
+    broker.run(&["groups", "delete-offsets", "g", "t", "--execute"]).succeeded();
+    assert_eq!(broker.run(&["groups", "export", "g"]).succeeded(), "");
+    broker.run(&["groups", "delete", "g", "--execute"]).succeeded();
+    broker.run(&["groups", "reset", "g", "t", "--to=0", "--execute"]).succeeded();
     assert!(work(&broker, &["-e"], TELL).failed(1).contains("is a consumer group"));
 }
 
@@ -355,7 +356,8 @@ fn a_share_group_is_made_reset_and_deleted() {
 fn a_directory_is_worked_off_in_batches_without_a_server() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "a\nb\nc\n").unwrap();
-    let there = |words: &[&str]| run(klamm().current_dir(&dir).env("KLAMM_DIR", "log").args(words)).well();
+    let there =
+        |words: &[&str]| run(klamm().current_dir(&dir).env("KLAMM_DIR", "log").args(words)).succeeded();
     there(&["produce", "t", "jobs"]);
     let line = ["work", "t", "-g", "g", "-e", "--batch=2", "--", "sh", "-c", "echo $KLAMM_RECORDS $(cat)"];
     assert_eq!(there(&line), "2 a b\n1 c\n");
@@ -368,14 +370,14 @@ fn a_job_runs_once_although_the_holder_of_the_directory_is_killed_meanwhile() {
     let script = format!("read job; echo $job; [ $job != b ] || kill -9 {}", broker.pid());
     let mut command = klamm();
     command.args(["work", "t", "-g", "g", "-e", "-d"]).arg(broker.dir()).args(["--", "sh", "-c", &script]);
-    assert_eq!(run(&mut command).well(), "a\nb\nc\n");
+    assert_eq!(run(&mut command).succeeded(), "a\nb\nc\n");
 }
 
 #[test]
 fn the_benchmark_accepts_every_record_and_leaves_no_group() {
     let broker = queue(&"job\n".repeat(100), &[]);
     let report =
-        broker.ask(&["bench", "share", "t", "-c", "2", "--max-records=7", "--record-limit", "--json"]);
+        broker.run(&["bench", "share", "t", "-c", "2", "--max-records=7", "--record-limit", "--json"]);
     assert_eq!(report.json()[0]["records"], 100);
-    assert_eq!(broker.ask(&["groups", "list", "--json"]).well(), "");
+    assert_eq!(broker.run(&["groups", "list", "--json"]).succeeded(), "");
 }

@@ -16,9 +16,9 @@ async fn coordinators_are_found_as_old_versions_say_it() {
     let mut client = broker.connect();
     let one = |key_type: i8| FindCoordinatorRequest { key: Str::from("g"), key_type, ..Default::default() };
     for version in 1..=3 {
-        let found = client.ask(version, &one(0)).await;
+        let found = client.call(version, &one(0)).await;
         assert_eq!((found.error_code, found.error_message.as_deref()), (0, Some("NONE")), "{version}");
-        assert_eq!(name_of(client.ask(version, &one(2)).await.error_code), "INVALID_REQUEST", "{version}");
+        assert_eq!(name_of(client.call(version, &one(2)).await.error_code), "INVALID_REQUEST", "{version}");
     }
     let many = |key_type: i8| FindCoordinatorRequest {
         coordinator_keys: vec![Str::from("g")],
@@ -26,9 +26,9 @@ async fn coordinators_are_found_as_old_versions_say_it() {
         ..FindCoordinatorRequest::default()
     };
     for version in 4..=6 {
-        let found = client.ask(version, &many(0)).await.coordinators.remove(0);
+        let found = client.call(version, &many(0)).await.coordinators.remove(0);
         assert_eq!(found.error_message.as_deref(), Some(""), "{version}");
-        let found = client.ask(version, &many(2)).await.coordinators.remove(0);
+        let found = client.call(version, &many(2)).await.coordinators.remove(0);
         assert_eq!(name_of(found.error_code), "INVALID_REQUEST", "{version}");
         assert_eq!(
             found.error_message.unwrap().contains("GROUP:TOPIC_ID:PARTITION"),
@@ -45,8 +45,10 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     let find = FindCoordinatorRequest { coordinator_keys: vec![Str::from("g")], ..Default::default() };
-    eventually("there is a coordinator", async || client.ask(4, &find).await.coordinators[0].error_code == 0)
-        .await;
+    eventually("there is a coordinator", async || {
+        client.call(4, &find).await.coordinators[0].error_code == 0
+    })
+    .await;
     let commit = |committed_offset| OffsetCommitRequest {
         group_id: Str::from("g"),
         generation_id_or_member_epoch: -1,
@@ -62,7 +64,7 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
     let mut next = 1;
     while next <= COMMITS {
         deadline.check();
-        let code = client.ask(9, &commit(next)).await.topics[0].partitions[0].error_code;
+        let code = client.call(9, &commit(next)).await.topics[0].partitions[0].error_code;
         match name_of(code) {
             "NONE" => next += 1,
             code => assert_eq!((code, next), ("COORDINATOR_LOAD_IN_PROGRESS", 1)),
@@ -75,7 +77,7 @@ async fn redpanda_5090_a_new_coordinator_answers_only_once_it_has_read_every_com
         let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
         let group = loop {
             deadline.check();
-            let group = client.ask(9, &request).await.groups.remove(0);
+            let group = client.call(9, &request).await.groups.remove(0);
             match name_of(group.error_code) {
                 "NONE" => break group,
                 code => assert_eq!(code, "COORDINATOR_LOAD_IN_PROGRESS"),

@@ -49,7 +49,7 @@ impl Coordinator {
             topic_partitions: joins.then(Vec::new),
             ..ConsumerGroupHeartbeatRequest::default()
         };
-        match self.ask(1, Request::ConsumerGroupHeartbeat(request)) {
+        match self.request(1, Request::ConsumerGroupHeartbeat(request)) {
             Some(Response::ConsumerGroupHeartbeat(response)) if response.error_code == 0 => {
                 response.member_epoch
             }
@@ -58,7 +58,7 @@ impl Coordinator {
     }
 
     /// The answer, if it comes at once.
-    fn ask(&mut self, version: i16, request: Request) -> Option<Response> {
+    fn request(&mut self, version: i16, request: Request) -> Option<Response> {
         self.now_ms += 1;
         let client = Client {
             id: "consumer-group-1".into(),
@@ -108,7 +108,7 @@ impl Coordinator {
             protocols: protocols.to_vec(),
             ..JoinGroupRequest::default()
         };
-        let Some(Response::JoinGroup(joined)) = self.ask(3, Request::JoinGroup(request)) else {
+        let Some(Response::JoinGroup(joined)) = self.request(3, Request::JoinGroup(request)) else {
             panic!("it waits for nobody")
         };
         let given = SyncGroupRequestAssignment {
@@ -123,7 +123,7 @@ impl Coordinator {
             assignments: vec![given],
             ..SyncGroupRequest::default()
         };
-        let synced = self.ask(3, Request::SyncGroup(request));
+        let synced = self.request(3, Request::SyncGroup(request));
         assert!(matches!(synced, Some(Response::SyncGroup(synced)) if synced.error_code == 0));
     }
 }

@@ -41,7 +41,7 @@ pub async fn ready(broker: &TestBroker) -> Client {
     let mut client = broker.connect();
     let keys = vec![Str::from("g")];
     let request = FindCoordinatorRequest { coordinator_keys: keys, ..FindCoordinatorRequest::default() };
-    let found = client.ask_latest(&request).await;
+    let found = client.call_latest(&request).await;
     assert_eq!((found.coordinators[0].error_code, found.coordinators[0].node_id), (0, 1));
     client
 }
@@ -76,12 +76,12 @@ fn subscription(topics: &[&str]) -> Bytes {
 
 /// Joins as a new member, with the id that it is given where one is asked for.
 async fn join_new(client: &mut Client, version: i16, group: &str) -> JoinGroupResponse {
-    let first = client.ask(version, &join(group, "")).await;
+    let first = client.call(version, &join(group, "")).await;
     if version < 4 {
         return first;
     }
     assert_eq!(name_of(first.error_code), "MEMBER_ID_REQUIRED");
-    client.ask(version, &join(group, &first.member_id)).await
+    client.call(version, &join(group, &first.member_id)).await
 }
 
 fn sync(group: &str, joined: &JoinGroupResponse, assignments: &[(&Str, &'static [u8])]) -> SyncGroupRequest {
@@ -105,7 +105,7 @@ fn sync(group: &str, joined: &JoinGroupResponse, assignments: &[(&Str, &'static 
 async fn member(client: &mut Client, group: &str) -> JoinGroupResponse {
     let joined = join_new(client, 9, group).await;
     assert_eq!(name_of(joined.error_code), "NONE");
-    let synced = client.ask_latest(&sync(group, &joined, &[(&joined.member_id, b"mine")])).await;
+    let synced = client.call_latest(&sync(group, &joined, &[(&joined.member_id, b"mine")])).await;
     assert_eq!((name_of(synced.error_code), &synced.assignment[..]), ("NONE", &b"mine"[..]));
     joined
 }
@@ -142,7 +142,7 @@ fn commit_as(
 }
 
 async fn try_commit(client: &mut Client, request: &OffsetCommitRequest) -> &'static str {
-    name_of(client.ask(9, request).await.topics[0].partitions[0].error_code)
+    name_of(client.call(9, request).await.topics[0].partitions[0].error_code)
 }
 
 /// The committed offsets of `t`, by partition.
@@ -153,7 +153,7 @@ async fn fetch(client: &mut Client, group: &str) -> Vec<(i32, i64)> {
         ..OffsetFetchRequestGroup::default()
     };
     let request = OffsetFetchRequest { groups: vec![group], ..OffsetFetchRequest::default() };
-    let response = client.ask(9, &request).await;
+    let response = client.call(9, &request).await;
     assert_eq!(response.groups[0].error_code, 0);
     let partitions = response.groups[0].topics.iter().flat_map(|topic| &topic.partitions);
     partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect()
@@ -162,7 +162,7 @@ async fn fetch(client: &mut Client, group: &str) -> Vec<(i32, i64)> {
 async fn state_of(client: &mut Client, group: &str) -> String {
     let request =
         DescribeGroupsRequest { groups: vec![Str::from(group)], ..DescribeGroupsRequest::default() };
-    client.ask_latest(&request).await.groups[0].group_state.to_string()
+    client.call_latest(&request).await.groups[0].group_state.to_string()
 }
 
 fn versions<R: Request>() -> std::ops::RangeInclusive<i16> {
@@ -182,7 +182,7 @@ async fn a_member_joins_syncs_beats_and_leaves_in_every_version() {
         assert_eq!(joined.protocol_type.as_deref(), (version >= 7).then_some("consumer"));
         assert_eq!(joined.members.len(), 1);
         let of = |highest: i16| version.min(highest);
-        let synced = client.ask(of(5), &sync(&group, &joined, &[(&joined.member_id, b"mine")])).await;
+        let synced = client.call(of(5), &sync(&group, &joined, &[(&joined.member_id, b"mine")])).await;
         assert_eq!((name_of(synced.error_code), &synced.assignment[..]), ("NONE", &b"mine"[..]));
         let (group_id, member_id) = (Str::from(group.as_str()), joined.member_id.clone());
         let beat = HeartbeatRequest {
@@ -191,9 +191,9 @@ async fn a_member_joins_syncs_beats_and_leaves_in_every_version() {
             member_id: member_id.clone(),
             ..HeartbeatRequest::default()
         };
-        assert_eq!(name_of(client.ask(of(4), &beat).await.error_code), "NONE");
+        assert_eq!(name_of(client.call(of(4), &beat).await.error_code), "NONE");
         let stale = HeartbeatRequest { generation_id: 7, ..beat };
-        assert_eq!(name_of(client.ask(of(4), &stale).await.error_code), "ILLEGAL_GENERATION");
+        assert_eq!(name_of(client.call(of(4), &stale).await.error_code), "ILLEGAL_GENERATION");
         let leave = match of(5) {
             ..3 => LeaveGroupRequest { group_id, member_id, ..LeaveGroupRequest::default() },
             _ => LeaveGroupRequest {
@@ -203,7 +203,7 @@ async fn a_member_joins_syncs_beats_and_leaves_in_every_version() {
             },
         };
         for expected in ["NONE", "UNKNOWN_MEMBER_ID"] {
-            let left = client.ask(of(5), &leave).await;
+            let left = client.call(of(5), &leave).await;
             let code = left.members.first().map_or(left.error_code, |member| member.error_code);
             assert_eq!((name_of(code), left.members.len()), (expected, usize::from(of(5) >= 3)));
         }
@@ -216,7 +216,7 @@ async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
     let broker = broker().await;
     let (mut one, mut two) = (ready(&broker).await, broker.connect());
     let first = member(&mut one, "g").await;
-    let given = two.ask(9, &join("g", "")).await.member_id;
+    let given = two.call(9, &join("g", "")).await.member_id;
     two.send(9, &join("g", &given)).await;
     let beat = HeartbeatRequest {
         group_id: Str::from("g"),
@@ -225,7 +225,7 @@ async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
         ..HeartbeatRequest::default()
     };
     eventually("the second member has joined", async || {
-        name_of(one.ask_latest(&beat).await.error_code) == "REBALANCE_IN_PROGRESS"
+        name_of(one.call_latest(&beat).await.error_code) == "REBALANCE_IN_PROGRESS"
     })
     .await;
     one.send(9, &join("g", &first.member_id)).await;
@@ -235,7 +235,7 @@ async fn members_share_a_group_and_each_gets_what_the_leader_gave_it() {
     assert_eq!((first.members.len(), second.members.len()), (2, 0), "the leader assigns");
     two.send(5, &sync("g", &second, &[])).await;
     let gives = [(&first.member_id, &b"one"[..]), (&second.member_id, &b"two"[..])];
-    assert_eq!(&one.ask(5, &sync("g", &first, &gives)).await.assignment[..], b"one");
+    assert_eq!(&one.call(5, &sync("g", &first, &gives)).await.assignment[..], b"one");
     assert_eq!(&two.receive::<SyncGroupRequest>().await.assignment[..], b"two");
     let stale = commit_as("g", &JoinGroupResponse { generation_id: 1, ..first.clone() }, 0, 5, "");
     one.create_topic("t", 1, &[]).await;
@@ -268,14 +268,14 @@ async fn offsets_are_committed_and_fetched_in_every_version() {
         if version >= 10 {
             (request.topics[0].name, request.topics[0].topic_id) = (Str::empty(), topic_id);
         }
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert_eq!(name_of(response.topics[0].partitions[0].error_code), "NONE", "{version}");
         assert_eq!(response.topics[0].topic_id, if version >= 10 { topic_id } else { Uuid::ZERO });
         assert_eq!(fetch(&mut client, "g").await, [(1, 100 + i64::from(version))]);
     }
     for version in versions::<OffsetFetchRequest>() {
         let request = fetch_request(version, "g", Some(topic_id));
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let found: Vec<i64> = if version < 8 {
             response.topics[0].partitions.iter().map(|partition| partition.committed_offset).collect()
         } else {
@@ -283,12 +283,12 @@ async fn offsets_are_committed_and_fetched_in_every_version() {
         };
         assert_eq!(found, [-1, 110], "{version}");
         if version >= 2 {
-            let response = client.ask(version, &fetch_request(version, "g", None)).await;
+            let response = client.call(version, &fetch_request(version, "g", None)).await;
             let topics = if version < 8 { response.topics.len() } else { response.groups[0].topics.len() };
             assert_eq!(topics, 1, "{version}: all topics");
         }
     }
-    let unknown = client.ask(10, &fetch_request(10, "g", Some(Uuid([9; 16])))).await;
+    let unknown = client.call(10, &fetch_request(10, "g", Some(Uuid([9; 16])))).await;
     let code = unknown.groups[0].topics[0].partitions[0].error_code;
     assert_eq!(name_of(code), "UNKNOWN_TOPIC_ID");
 }
@@ -327,26 +327,26 @@ async fn group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
         assert_eq!(try_commit(&mut client, &commit_as(odd, &joined, 0, 3, "")).await, "NONE", "{odd:?}");
         assert_eq!(fetch(&mut client, odd).await, [(0, 3)]);
     }
-    assert_eq!(name_of(client.ask(9, &join("", "")).await.error_code), "INVALID_GROUP_ID");
-    assert_eq!(name_of(client.ask(9, &join("g", "nobody")).await.error_code), "UNKNOWN_MEMBER_ID");
+    assert_eq!(name_of(client.call(9, &join("", "")).await.error_code), "INVALID_GROUP_ID");
+    assert_eq!(name_of(client.call(9, &join("g", "nobody")).await.error_code), "UNKNOWN_MEMBER_ID");
     for timeout_ms in [i32::MIN, -1, 0, 5_999, 1_800_001, i32::MAX] {
         let request = JoinGroupRequest { session_timeout_ms: timeout_ms, ..join("g", "") };
-        assert_eq!(name_of(client.ask(9, &request).await.error_code), "INVALID_SESSION_TIMEOUT");
+        assert_eq!(name_of(client.call(9, &request).await.error_code), "INVALID_SESSION_TIMEOUT");
     }
     let none = JoinGroupRequest { protocols: vec![], ..join("g", "") };
-    assert_eq!(name_of(client.ask(9, &none).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
+    assert_eq!(name_of(client.call(9, &none).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
     let joined = member(&mut client, "g").await;
     let connect = JoinGroupRequest { protocol_type: Str::from("connect"), ..join("g", "") };
-    assert_eq!(name_of(client.ask(9, &connect).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
+    assert_eq!(name_of(client.call(9, &connect).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
     let mut other = join("g", "");
     other.protocols[0].name = Str::from("sticky");
-    assert_eq!(name_of(client.ask(9, &other).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
+    assert_eq!(name_of(client.call(9, &other).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
     let wrong = SyncGroupRequest { protocol_type: Some(Str::from("connect")), ..sync("g", &joined, &[]) };
-    assert_eq!(name_of(client.ask_latest(&wrong).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
+    assert_eq!(name_of(client.call_latest(&wrong).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
     let silent = SyncGroupRequest { protocol_name: None, ..sync("g", &joined, &[]) };
-    assert_eq!(name_of(client.ask_latest(&silent).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
+    assert_eq!(name_of(client.call_latest(&silent).await.error_code), "INCONSISTENT_GROUP_PROTOCOL");
     let stale = SyncGroupRequest { generation_id: 0, ..sync("g", &joined, &[]) };
-    assert_eq!(name_of(client.ask_latest(&stale).await.error_code), "ILLEGAL_GENERATION");
+    assert_eq!(name_of(client.call_latest(&stale).await.error_code), "ILLEGAL_GENERATION");
     let long = commit_as("g", &joined, 0, 1, &"x".repeat(4097));
     assert_eq!(try_commit(&mut client, &long).await, "OFFSET_METADATA_TOO_LARGE");
     let fits = commit_as("g", &joined, 0, 1, &"ü".repeat(4096));
@@ -360,7 +360,7 @@ async fn group_id_and_other_bad_input_gets_kafkas_code_and_costs_nobody_else() {
         try_commit(&mut client, &commit_as("none", &unknown_group, 0, 1, "")).await,
         "GROUP_ID_NOT_FOUND"
     );
-    let old = client.ask(8, &commit_as("none", &unknown_group, 0, 1, "")).await;
+    let old = client.call(8, &commit_as("none", &unknown_group, 0, 1, "")).await;
     assert_eq!(name_of(old.topics[0].partitions[0].error_code), "ILLEGAL_GENERATION");
     assert_eq!(state_of(&mut client, "g").await, "Stable");
 }
@@ -389,16 +389,16 @@ async fn a_subscription_too_large_for_a_record_is_refused_and_costs_nobody_else(
         ..ConsumerGroupHeartbeatRequest::default()
     };
     for _ in 0..3 {
-        assert_eq!(name_of(client.ask_latest(&large).await.error_code), "UNKNOWN_SERVER_ERROR");
+        assert_eq!(name_of(client.call_latest(&large).await.error_code), "UNKNOWN_SERVER_ERROR");
     }
     let small =
         ConsumerGroupHeartbeatRequest { subscribed_topic_names: Some(vec!["t".into()]), ..large.clone() };
-    assert_eq!(name_of(client.ask_latest(&small).await.error_code), "NONE");
+    assert_eq!(name_of(client.call_latest(&small).await.error_code), "NONE");
     let mut classic = join("large", "");
     let long = "x".repeat(30_000);
     classic.protocols[0].metadata = subscription(&[long.as_str()].repeat(20));
-    assert_eq!(name_of(client.ask(3, &classic).await.error_code), "UNKNOWN_SERVER_ERROR");
-    let again = client.ask(9, &join("busy", &joined.member_id)).await;
+    assert_eq!(name_of(client.call(3, &classic).await.error_code), "UNKNOWN_SERVER_ERROR");
+    let again = client.call(9, &join("busy", &joined.member_id)).await;
     assert_eq!(name_of(again.error_code), "NONE");
     assert_eq!(name_of(waiting.receive::<JoinGroupRequest>().await.error_code), "NONE");
 }
@@ -410,27 +410,27 @@ async fn refusals_look_as_kafkas_do() {
     let mut client = ready(&broker).await;
     client.create_topic("t", 1, &[]).await;
     for (version, name) in [(6, Some(Str::empty())), (7, None), (9, None)] {
-        let refused = client.ask(version, &join("", "")).await;
+        let refused = client.call(version, &join("", "")).await;
         assert_eq!((name_of(refused.error_code), refused.protocol_name), ("INVALID_GROUP_ID", name));
     }
     let nobody = MemberIdentity { member_id: Str::from("m"), ..MemberIdentity::default() };
     let leave = |members| LeaveGroupRequest { group_id: Str::from("none"), members, ..Default::default() };
-    let left = client.ask_latest(&leave(vec![nobody])).await;
+    let left = client.call_latest(&leave(vec![nobody])).await;
     assert_eq!((left.error_code, name_of(left.members[0].error_code)), (0, "UNKNOWN_MEMBER_ID"));
     let old = LeaveGroupRequest { member_id: Str::from("m"), ..leave(vec![]) };
-    assert_eq!(name_of(client.ask(2, &old).await.error_code), "UNKNOWN_MEMBER_ID");
+    assert_eq!(name_of(client.call(2, &old).await.error_code), "UNKNOWN_MEMBER_ID");
     let describe = ConsumerGroupDescribeRequest { group_ids: vec![Str::empty()], ..Default::default() };
-    assert_eq!(name_of(client.ask_latest(&describe).await.groups[0].error_code), "INVALID_GROUP_ID");
+    assert_eq!(name_of(client.call_latest(&describe).await.groups[0].error_code), "INVALID_GROUP_ID");
     let twice = commit("g", 0, 1);
     let twice =
         OffsetCommitRequest { topics: [twice.topics.clone(), twice.topics].concat(), ..commit("g", 0, 1) };
-    assert_eq!(client.ask(9, &twice).await.topics.len(), 2);
+    assert_eq!(client.call(9, &twice).await.topics.len(), 2);
     // A topic that is not there is named in the answer, even if nothing was asked about it; one that is there is not.
     let mut empty = commit("g", 0, 1);
     empty.topics[0].partitions.clear();
-    assert_eq!(client.ask(9, &empty).await.topics.len(), 0);
+    assert_eq!(client.call(9, &empty).await.topics.len(), 0);
     empty.topics[0].topic_id = Uuid::ZERO;
-    let answered = client.ask(10, &empty).await.topics;
+    let answered = client.call(10, &empty).await.topics;
     assert_eq!((answered.len(), answered[0].partitions.len()), (1, 0));
 }
 
@@ -444,7 +444,7 @@ async fn what_members_had_last_is_described_while_their_group_rebalances() {
     eventually("the rebalance has begun", async || state_of(&mut client, "g").await == "PreparingRebalance")
         .await;
     let request = DescribeGroupsRequest { groups: vec![Str::from("g")], ..DescribeGroupsRequest::default() };
-    let described = client.ask_latest(&request).await.groups.remove(0);
+    let described = client.call_latest(&request).await.groups.remove(0);
     let given: Vec<&[u8]> = described.members.iter().map(|member| &member.member_assignment[..]).collect();
     assert_eq!((given.contains(&&b"mine"[..]), &*described.protocol_data), (true, ""));
 }
@@ -469,7 +469,7 @@ async fn ten_thousand_groups_are_kept_and_one_more_is_as_well_served() {
     broker.restart().await;
     let mut client = broker.connect();
     let listed = eventually("the groups are loaded", async || {
-        Some(client.ask_latest(&ListGroupsRequest::default()).await).filter(|listed| listed.error_code == 0)
+        Some(client.call_latest(&ListGroupsRequest::default()).await).filter(|listed| listed.error_code == 0)
     })
     .await;
     assert_eq!(listed.groups.len(), 10_001);
@@ -485,8 +485,8 @@ async fn a_group_takes_no_more_members_than_it_may() {
     let broker = TestBroker::with(1, &settings).await;
     let mut client = ready(&broker).await;
     member(&mut client, "g").await;
-    assert_eq!(name_of(client.ask(9, &join("g", "")).await.error_code), "GROUP_MAX_SIZE_REACHED");
-    assert_eq!(name_of(client.ask(3, &join("g", "")).await.error_code), "GROUP_MAX_SIZE_REACHED");
+    assert_eq!(name_of(client.call(9, &join("g", "")).await.error_code), "GROUP_MAX_SIZE_REACHED");
+    assert_eq!(name_of(client.call(3, &join("g", "")).await.error_code), "GROUP_MAX_SIZE_REACHED");
     assert_eq!(state_of(&mut client, "g").await, "Stable");
 }
 
@@ -495,14 +495,14 @@ async fn a_static_member_comes_back_without_a_rebalance_and_its_twin_is_fenced()
     let broker = broker().await;
     let mut client = ready(&broker).await;
     let request = JoinGroupRequest { group_instance_id: Some(Str::from("i")), ..join("g", "") };
-    let first = client.ask(9, &request).await;
+    let first = client.call(9, &request).await;
     assert_eq!((name_of(first.error_code), first.generation_id), ("NONE", 1));
-    client.ask_latest(&sync("g", &first, &[(&first.member_id, b"mine")])).await;
-    let again = client.ask(9, &request).await;
+    client.call_latest(&sync("g", &first, &[(&first.member_id, b"mine")])).await;
+    let again = client.call(9, &request).await;
     assert_eq!((again.generation_id, again.skip_assignment, again.members.len()), (1, true, 1));
     assert_ne!(again.member_id, first.member_id);
-    assert_eq!(&client.ask_latest(&sync("g", &again, &[])).await.assignment[..], b"mine");
-    let old = client.ask(8, &request).await;
+    assert_eq!(&client.call_latest(&sync("g", &again, &[])).await.assignment[..], b"mine");
+    let old = client.call(8, &request).await;
     assert_eq!((old.generation_id, old.members.len()), (1, 0), "before version 9 it is told of its old id");
     assert_eq!(old.leader, again.member_id);
     let fenced = HeartbeatRequest {
@@ -512,7 +512,7 @@ async fn a_static_member_comes_back_without_a_rebalance_and_its_twin_is_fenced()
         group_instance_id: Some(Str::from("i")),
         ..HeartbeatRequest::default()
     };
-    assert_eq!(name_of(client.ask_latest(&fenced).await.error_code), "FENCED_INSTANCE_ID");
+    assert_eq!(name_of(client.call_latest(&fenced).await.error_code), "FENCED_INSTANCE_ID");
     let remove = LeaveGroupRequest {
         group_id: Str::from("g"),
         members: vec![MemberIdentity {
@@ -521,7 +521,7 @@ async fn a_static_member_comes_back_without_a_rebalance_and_its_twin_is_fenced()
         }],
         ..LeaveGroupRequest::default()
     };
-    assert_eq!(client.ask_latest(&remove).await.members[0].error_code, 0);
+    assert_eq!(client.call_latest(&remove).await.members[0].error_code, 0);
     assert_eq!(state_of(&mut client, "g").await, "Empty");
 }
 
@@ -539,7 +539,7 @@ async fn groups_are_described_listed_and_deleted_in_every_version() {
             include_authorized_operations: version >= 3,
             ..DescribeGroupsRequest::default()
         };
-        let described = client.ask(version, &request).await.groups;
+        let described = client.call(version, &request).await.groups;
         let states: Vec<&str> = described.iter().map(|group| group.group_state.as_str()).collect();
         assert_eq!(states, ["Stable", "Empty", "Dead"]);
         assert_eq!(name_of(described[2].error_code), if version < 6 { "NONE" } else { "GROUP_ID_NOT_FOUND" });
@@ -548,7 +548,7 @@ async fn groups_are_described_listed_and_deleted_in_every_version() {
         assert_eq!(&described[0].members[0].member_assignment[..], b"mine");
     }
     for version in versions::<ListGroupsRequest>() {
-        let listed = client.ask(version, &ListGroupsRequest::default()).await.groups;
+        let listed = client.call(version, &ListGroupsRequest::default()).await.groups;
         let names: Vec<&str> = listed.iter().map(|group| group.group_id.as_str()).collect();
         assert_eq!(names, ["busy", "idle"]);
         if version >= 5 {
@@ -557,14 +557,14 @@ async fn groups_are_described_listed_and_deleted_in_every_version() {
         if version >= 4 {
             let states_filter = vec![Str::from("eMPTY")];
             let request = ListGroupsRequest { states_filter, ..ListGroupsRequest::default() };
-            assert_eq!(client.ask(version, &request).await.groups.len(), 1);
+            assert_eq!(client.call(version, &request).await.groups.len(), 1);
         }
     }
     for version in versions::<DeleteGroupsRequest>() {
         // One that is named twice is answered for once.
         let groups_names = ["busy", "idle", "none", "idle"].map(Str::from).to_vec();
         let results =
-            client.ask(version, &DeleteGroupsRequest { groups_names, ..Default::default() }).await.results;
+            client.call(version, &DeleteGroupsRequest { groups_names, ..Default::default() }).await.results;
         let codes: Vec<&str> = results.iter().map(|result| name_of(result.error_code)).collect();
         assert_eq!(codes, ["NON_EMPTY_GROUP", "NONE", "GROUP_ID_NOT_FOUND"]);
         let why: Vec<&str> = results.iter().filter_map(|result| result.error_message.as_deref()).collect();
@@ -588,7 +588,7 @@ async fn offsets_are_deleted_one_by_one_unless_somebody_reads_the_topic() {
             partitions: vec![partition(0), partition(7)],
         }],
     };
-    let none = client.ask_latest(&delete("none")).await;
+    let none = client.call_latest(&delete("none")).await;
     assert_eq!(name_of(none.error_code), "GROUP_ID_NOT_FOUND");
     for partition in 0..2 {
         assert_eq!(try_commit(&mut client, &commit("g", partition, 5)).await, "NONE");
@@ -597,11 +597,11 @@ async fn offsets_are_deleted_one_by_one_unless_somebody_reads_the_topic() {
         let partitions = &response.topics[0].partitions;
         partitions.iter().map(|partition| name_of(partition.error_code)).collect::<Vec<_>>()
     };
-    assert_eq!(codes(client.ask_latest(&delete("g")).await), ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]);
+    assert_eq!(codes(client.call_latest(&delete("g")).await), ["NONE", "UNKNOWN_TOPIC_OR_PARTITION"]);
     assert_eq!(fetch(&mut client, "g").await, [(1, 5)]);
     let joined = member(&mut client, "busy").await;
     assert_eq!(try_commit(&mut client, &commit_as("busy", &joined, 0, 5, "")).await, "NONE");
-    let kept = codes(client.ask_latest(&delete("busy")).await);
+    let kept = codes(client.call_latest(&delete("busy")).await);
     assert_eq!(kept, ["GROUP_SUBSCRIBED_TO_TOPIC", "UNKNOWN_TOPIC_OR_PARTITION"]);
     assert_eq!(fetch(&mut client, "busy").await, [(0, 5)]);
 }
@@ -613,7 +613,7 @@ async fn a_deleted_topic_takes_its_offsets_along() {
     client.create_topic("t", 1, &[]).await;
     assert_eq!(try_commit(&mut client, &commit("g", 0, 5)).await, "NONE");
     let topics = vec![DeleteTopicState { name: Some(Str::from("t")), ..DeleteTopicState::default() }];
-    client.ask_latest(&DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }).await;
+    client.call_latest(&DeleteTopicsRequest { topics, ..DeleteTopicsRequest::default() }).await;
     client.create_topic("t", 1, &[]).await;
     // Coordinators hear of it a little later than the answer.
     eventually("the offsets are gone", async || fetch(&mut client, "g").await.is_empty()).await;
@@ -637,7 +637,7 @@ async fn redpanda_9571_a_commit_is_there_after_its_answer_was_lost_and_after_res
         let request = DescribeGroupsRequest { groups: vec![Str::from("g")], ..Default::default() };
         let is_loaded = |code| name_of(code) != "COORDINATOR_LOAD_IN_PROGRESS";
         let described = eventually("the group is loaded", async || {
-            client.ask_latest(&request).await.groups.pop().filter(|group| is_loaded(group.error_code))
+            client.call_latest(&request).await.groups.pop().filter(|group| is_loaded(group.error_code))
         })
         .await;
         assert_eq!(&*described.group_state, "Stable", "its member is given time to come back");

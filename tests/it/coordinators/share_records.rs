@@ -51,20 +51,20 @@ async fn configure(client: &mut Client, (resource_type, name): (i8, &str), setti
         ..Default::default()
     };
     let request = configs::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
 }
 
 /// Sets the group's start offset, as its coordinator does.
 async fn move_to(client: &mut Client, topic_id: Uuid, state_epoch: i32, start_offset: i64) {
     let coordinator_keys = vec![format!("g:{topic_id}:0").into()];
     let find = find::FindCoordinatorRequest { key_type: 2, coordinator_keys, ..Default::default() };
-    assert_eq!(client.ask_latest(&find).await.coordinators[0].error_code, 0);
+    assert_eq!(client.call_latest(&find).await.coordinators[0].error_code, 0);
     let partitions = vec![state::PartitionData { state_epoch, start_offset, ..Default::default() }];
     let topics = vec![state::InitializeStateData { topic_id, partitions, ..Default::default() }];
     let request =
         state::InitializeShareGroupStateRequest { group_id: "g".into(), topics, ..Default::default() };
     let code = eventually("the share coordinator is loaded", async || {
-        let code = name_of(client.ask_latest(&request).await.results[0].partitions[0].error_code);
+        let code = name_of(client.call_latest(&request).await.results[0].partitions[0].error_code);
         (code != "COORDINATOR_LOAD_IN_PROGRESS").then_some(code)
     })
     .await;
@@ -159,7 +159,7 @@ impl Member {
             ..Default::default()
         };
         self.request.share_session_epoch += 1;
-        let response = self.client.ask(self.version, &request).await;
+        let response = self.client.call(self.version, &request).await;
         name_of(
             response.responses.first().map_or(response.error_code, |topic| topic.partitions[0].error_code),
         )
@@ -273,7 +273,7 @@ async fn the_isolation_level_says_whether_aborted_and_open_records_are_handed_ou
         for (sequence, commits) in [(0, Some(false)), (1, Some(true)), (2, None)] {
             let request =
                 transactions::in_transaction(0, transactions::transactional((7, 0), sequence, "job"));
-            assert_eq!(client.ask(11, &request).await.responses[0].partition_responses[0].error_code, 0);
+            assert_eq!(client.call(11, &request).await.responses[0].partition_responses[0].error_code, 0);
             if let Some(commits) = commits {
                 assert_eq!(
                     transactions::end(&mut client, transactions::End::of((7, 0), commits), ("t", 0)).await,

@@ -28,14 +28,14 @@ const STATE_EPOCH: i32 = 5;
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-async fn ask<A: StateApi>(
+async fn call<A: StateApi>(
     client: &mut Client,
     place: TopicIdPartition,
     state: State,
 ) -> Result<State, ErrorCode> {
     let request = A::build_request(GROUP, vec![(place, state)]);
     eventually("the share coordinator is loaded", async || {
-        let result = A::response_entries(&client.ask_latest(&request).await).remove(0).1;
+        let result = A::response_entries(&client.call_latest(&request).await).remove(0).1;
         Some(result.map_err(|refusal| refusal.code()))
             .filter(|result| !matches!(result, Err(ErrorCode::CoordinatorLoadInProgress)))
     })
@@ -60,18 +60,18 @@ impl Scene {
         let topic_id = client.create_topic("t", 2, &[]).await;
         let coordinator_keys = vec![format!("a:b:{topic_id}:0").into()];
         let find = FindCoordinatorRequest { key_type: 2, coordinator_keys, ..Default::default() };
-        assert_eq!(client.ask(6, &find).await.coordinators[0].error_code, 0);
+        assert_eq!(client.call(6, &find).await.coordinators[0].error_code, 0);
         let mut scene = Self { broker, client, place: (topic_id, 0) };
-        scene.ask::<Initialize>(State::initial(STATE_EPOCH, 0)).await.unwrap();
+        scene.call::<Initialize>(State::initial(STATE_EPOCH, 0)).await.unwrap();
         scene
     }
 
-    async fn ask<A: StateApi>(&mut self, state: State) -> Result<State, ErrorCode> {
-        ask::<A>(&mut self.client, self.place, state).await
+    async fn call<A: StateApi>(&mut self, state: State) -> Result<State, ErrorCode> {
+        call::<A>(&mut self.client, self.place, state).await
     }
 
     async fn read(&mut self) -> Progress {
-        self.ask::<Read>(State::default()).await.unwrap().progress
+        self.call::<Read>(State::default()).await.unwrap().progress
     }
 
     async fn restart(&mut self) {
@@ -85,7 +85,7 @@ impl Scene {
         let topics =
             vec![ListOffsetsTopic { name: "__share_group_state".into(), partitions, ..Default::default() }];
         let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-        self.client.ask_latest(&request).await.topics[0].partitions[0].offset
+        self.client.call_latest(&request).await.topics[0].partitions[0].offset
     }
 
     async fn until_the_log_has(&mut self, records: i64) {
@@ -117,7 +117,7 @@ async fn each_offset_keeps_the_most_that_was_written_of_it_in_the_fewest_batches
             let state = [Available, Available, Acknowledged, Archived][random.below(4)];
             batch(first, first + random.below(6) as i64, state, random.below(3) as i16)
         });
-        scene.ask::<Write>(written(start_offset, &batches)).await.unwrap();
+        scene.call::<Write>(written(start_offset, &batches)).await.unwrap();
         start = start_offset.max(start);
         for it in batches {
             for known in &mut model[it.first as usize..=it.last as usize] {
@@ -142,30 +142,30 @@ async fn each_offset_keeps_the_most_that_was_written_of_it_in_the_fewest_batches
 async fn earlier_leaders_and_other_state_epochs_are_fenced_also_after_a_restart() {
     let mut scene = Scene::with(&[]).await;
     let by = |leader_epoch| State { leader_epoch, ..written(4, &[]) };
-    scene.ask::<Read>(by(3)).await.unwrap();
+    scene.call::<Read>(by(3)).await.unwrap();
     scene.restart().await;
-    assert_eq!(scene.ask::<Write>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
-    assert_eq!(scene.ask::<Read>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
-    scene.ask::<Write>(by(3)).await.unwrap();
+    assert_eq!(scene.call::<Write>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
+    assert_eq!(scene.call::<Read>(by(2)).await, Err(ErrorCode::FencedLeaderEpoch));
+    scene.call::<Write>(by(3)).await.unwrap();
     assert_eq!(
-        scene.ask::<Initialize>(State::initial(STATE_EPOCH - 1, 0)).await,
+        scene.call::<Initialize>(State::initial(STATE_EPOCH - 1, 0)).await,
         Err(ErrorCode::FencedStateEpoch)
     );
-    scene.ask::<Initialize>(State::initial(STATE_EPOCH + 1, 1)).await.unwrap();
-    assert_eq!(scene.ask::<Write>(by(3)).await, Err(ErrorCode::FencedStateEpoch));
-    assert_eq!(scene.ask::<Read>(by(3)).await.unwrap().progress.start_offset, 1);
-    scene.ask::<Delete>(State::default()).await.unwrap();
+    scene.call::<Initialize>(State::initial(STATE_EPOCH + 1, 1)).await.unwrap();
+    assert_eq!(scene.call::<Write>(by(3)).await, Err(ErrorCode::FencedStateEpoch));
+    assert_eq!(scene.call::<Read>(by(3)).await.unwrap().progress.start_offset, 1);
+    scene.call::<Delete>(State::default()).await.unwrap();
     scene.restart().await;
-    assert_eq!(scene.ask::<Write>(by(3)).await, Err(ErrorCode::InvalidRequest));
-    assert_eq!(scene.ask::<Summarize>(State::default()).await, Ok(State::default()));
+    assert_eq!(scene.call::<Write>(by(3)).await, Err(ErrorCode::InvalidRequest));
+    assert_eq!(scene.call::<Summarize>(State::default()).await, Ok(State::default()));
 }
 
 #[tokio::test]
 async fn an_initialization_that_arrives_twice_takes_no_progress_back() {
     let mut scene = Scene::with(&[]).await;
-    scene.ask::<Write>(written(9, &[])).await.unwrap();
+    scene.call::<Write>(written(9, &[])).await.unwrap();
     for _ in 0..2 {
-        scene.ask::<Initialize>(State::initial(STATE_EPOCH, 0)).await.unwrap();
+        scene.call::<Initialize>(State::initial(STATE_EPOCH, 0)).await.unwrap();
         assert_eq!(scene.read().await.start_offset, 9);
         scene.restart().await;
     }
@@ -180,17 +180,17 @@ async fn under_a_delay_mark_finished_records_are_forgotten_and_a_late_write_does
         let progress = Progress { delay, complete_count: 8, ..written(0, batches).progress };
         State { leader_epoch: 0, sequence: Some(sequence), progress }
     };
-    scene.ask::<Read>(marked(1, &[])).await.unwrap();
+    scene.call::<Read>(marked(1, &[])).await.unwrap();
     let early = marked(2, &[batch(4, 6, Available, 1)]);
-    scene.ask::<Write>(early.clone()).await.unwrap();
-    scene.ask::<Write>(marked(3, &[batch(5, 12, Acknowledged, 2)])).await.unwrap();
+    scene.call::<Write>(early.clone()).await.unwrap();
+    scene.call::<Write>(marked(3, &[batch(5, 12, Acknowledged, 2)])).await.unwrap();
     for _ in 0..2 {
-        assert_eq!(scene.ask::<Write>(early.clone()).await, Err(ErrorCode::FencedStateEpoch));
+        assert_eq!(scene.call::<Write>(early.clone()).await, Err(ErrorCode::FencedStateEpoch));
         let left = [batch(4, 4, Available, 1), batch(10, 12, Acknowledged, 2)];
-        assert_eq!(scene.ask::<Read>(marked(1, &[])).await, Ok(marked(3, &left)));
+        assert_eq!(scene.call::<Read>(marked(1, &[])).await, Ok(marked(3, &left)));
         scene.restart().await;
     }
-    scene.ask::<Write>(State { sequence: Some(4), ..written(13, &[]) }).await.unwrap();
+    scene.call::<Write>(State { sequence: Some(4), ..written(13, &[]) }).await.unwrap();
     assert_eq!(scene.read().await, written(13, &[]).progress);
 }
 
@@ -199,19 +199,19 @@ async fn what_is_no_state_is_refused_and_costs_the_coordinator_nothing() {
     let mut scene = Scene::with(&[]).await;
     for (first, last) in [(3, 2), (i64::MIN, 0), (0, i64::MAX)] {
         let state = written(0, &[batch(first, last, Archived, 1)]);
-        assert_eq!(scene.ask::<Write>(state).await, Err(ErrorCode::InvalidRequest));
+        assert_eq!(scene.call::<Write>(state).await, Err(ErrorCode::InvalidRequest));
     }
     let many: Vec<_> = (0..60_000).map(|at| batch(2 * at, 2 * at, Archived, 1)).collect();
-    assert_eq!(scene.ask::<Write>(written(0, &many)).await, Err(ErrorCode::MessageTooLarge));
-    assert_eq!(scene.ask::<Initialize>(State::initial(-1, 0)).await, Err(ErrorCode::InvalidRequest));
+    assert_eq!(scene.call::<Write>(written(0, &many)).await, Err(ErrorCode::MessageTooLarge));
+    assert_eq!(scene.call::<Initialize>(State::initial(-1, 0)).await, Err(ErrorCode::InvalidRequest));
     assert_eq!(scene.offset(LATEST).await, 1);
     // Together they are more than a snapshot can have.
     for some in many.chunks(8_000) {
-        scene.ask::<Write>(written(0, some)).await.unwrap();
+        scene.call::<Write>(written(0, some)).await.unwrap();
     }
     assert!(scene.read().await.batches == many);
     scene.place.1 = 2;
-    assert_eq!(scene.ask::<Initialize>(State::default()).await, Err(ErrorCode::UnknownTopicOrPartition));
+    assert_eq!(scene.call::<Initialize>(State::default()).await, Err(ErrorCode::UnknownTopicOrPartition));
 }
 
 #[tokio::test]
@@ -221,8 +221,8 @@ async fn only_version_1_has_the_count_of_finished_records() {
         let mut state = written(start, &[]);
         state.progress.complete_count = 6;
         let asked = vec![(scene.place, state)];
-        scene.client.ask(write, &Write::build_request(GROUP, asked.clone())).await;
-        let response = scene.client.ask(summarize, &Summarize::build_request(GROUP, asked)).await;
+        scene.client.call(write, &Write::build_request(GROUP, asked.clone())).await;
+        let response = scene.client.call(summarize, &Summarize::build_request(GROUP, asked)).await;
         let summary = &response.results[0].partitions[0];
         assert_eq!((summary.start_offset, summary.delivery_complete_count), (start, count));
     }
@@ -236,10 +236,10 @@ async fn the_log_is_pruned_to_one_snapshot_each_and_to_nothing_once_the_topic_is
     ])
     .await;
     let cold = (scene.place.0, 1);
-    ask::<Initialize>(&mut scene.client, cold, State::initial(1, 77)).await.unwrap();
+    call::<Initialize>(&mut scene.client, cold, State::initial(1, 77)).await.unwrap();
     let at = |start| written(start, &[batch(40, 41, Available, 2)]);
     for start in 1..=20 {
-        scene.ask::<Write>(at(start)).await.unwrap();
+        scene.call::<Write>(at(start)).await.unwrap();
     }
     scene.until_the_log_has(2).await;
     scene.broker.stop().await;
@@ -248,10 +248,10 @@ async fn the_log_is_pruned_to_one_snapshot_each_and_to_nothing_once_the_topic_is
     scene.broker.restart_stopped().await;
     scene.client = scene.broker.connect();
     assert_eq!(scene.read().await, at(20).progress);
-    assert_eq!(ask::<Read>(&mut scene.client, cold, State::default()).await, Ok(State::initial(1, 77)));
+    assert_eq!(call::<Read>(&mut scene.client, cold, State::default()).await, Ok(State::initial(1, 77)));
     let delete =
         DeleteTopicsRequest { topic_names: vec!["t".into()], timeout_ms: 10_000, ..Default::default() };
-    assert_eq!(scene.client.ask(5, &delete).await.responses[0].error_code, 0);
+    assert_eq!(scene.client.call(5, &delete).await.responses[0].error_code, 0);
     scene.until_the_log_has(0).await;
 }
 
@@ -264,10 +264,10 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         let (ours, theirs) = UnixStream::pair().unwrap();
         node.attach(theirs);
         let mut client = Client::over(ours);
-        let topics = client.ask_latest(&MetadataRequest { topics: None, ..Default::default() }).await.topics;
+        let topics = client.call_latest(&MetadataRequest { topics: None, ..Default::default() }).await.topics;
         let place =
             (topics.iter().find(|topic| topic.name.as_deref() == Some("shared")).unwrap().topic_id, 0);
-        let mut state = ask::<Read>(&mut client, place, State::default()).await.unwrap();
+        let mut state = call::<Read>(&mut client, place, State::default()).await.unwrap();
         assert_eq!(
             state.progress.batches[..2],
             [batch(0, 1, Acknowledged, 1), batch(2, 2, Archived, 1)],
@@ -276,7 +276,7 @@ async fn states_that_kafka_wrote_are_read_and_go_on() {
         state.progress.start_offset = 9;
         state.progress.delay =
             Some(DelayMark { first_waiting: 9, scanned_to: 9, released_ms: 0, released_offset: 0 });
-        ask::<Write>(&mut client, place, state).await.unwrap();
+        call::<Write>(&mut client, place, state).await.unwrap();
         node.shutdown().await.unwrap();
         // Kafka's segment may be old enough to have been rolled.
         let files = std::fs::read_dir(copy.path().join("__share_group_state-0"))

@@ -69,7 +69,7 @@ pub async fn until(
     words: &str,
 ) -> StreamsGroupHeartbeatResponse {
     eventually(words, || async {
-        let response = connect().ask(1, request).await;
+        let response = connect().call(1, request).await;
         let is_said = response.status.iter().flatten().any(|status| status.status_detail.contains(words));
         (is_said || response.active_tasks.iter().flatten().count() > 0).then_some(response)
     })
@@ -78,7 +78,7 @@ pub async fn until(
 
 async fn described(broker: &TestBroker) -> DescribedGroup {
     eventually("the group is loaded", || async {
-        let group = broker.connect().ask(1, &describe("g")).await.groups.remove(0);
+        let group = broker.connect().call(1, &describe("g")).await.groups.remove(0);
         (!name_of(group.error_code).contains("COORDINATOR")).then_some(group)
     })
     .await
@@ -96,7 +96,7 @@ async fn broker(settings: &[(&str, &str)]) -> (TestBroker, Client) {
 #[tokio::test]
 async fn a_join_creates_the_internal_topics_and_the_group_outlives_a_restart() {
     let (mut broker, mut client) = broker(&[]).await;
-    let first = client.ask(1, &join("g")).await;
+    let first = client.call(1, &join("g")).await;
     assert_eq!(first.status.unwrap()[0].status_detail, "internal topics are missing: changelog");
     let assigned = until(|| broker.connect(), &join("g"), "tasks").await;
     assert_eq!((&assigned.active_tasks.unwrap()[0].partitions[..], assigned.member_epoch), (&[0, 1][..], 3));
@@ -107,7 +107,7 @@ async fn a_join_creates_the_internal_topics_and_the_group_outlives_a_restart() {
         ..Default::default()
     };
     let configs =
-        client.ask(4, &DescribeConfigsRequest { resources: vec![changelog], ..Default::default() }).await;
+        client.call(4, &DescribeConfigsRequest { resources: vec![changelog], ..Default::default() }).await;
     assert_eq!(configs.results[0].configs[0].value.as_deref(), Some("compact"));
     let before = described(&broker).await;
     assert_eq!((&*before.group_state, before.members.len()), ("Stable", 1));
@@ -115,13 +115,13 @@ async fn a_join_creates_the_internal_topics_and_the_group_outlives_a_restart() {
     broker.restart().await;
     described(&broker).await;
     let mut client = broker.connect();
-    let next = client.ask(1, &heartbeat("g", 3)).await;
+    let next = client.call(1, &heartbeat("g", 3)).await;
     assert_eq!((name_of(next.error_code), next.member_epoch, next.active_tasks), ("NONE", 3, None));
     assert_eq!(described(&broker).await, before);
     let delete = DeleteGroupsRequest { groups_names: vec!["g".into()], ..Default::default() };
-    assert_eq!(name_of(client.ask(2, &delete).await.results[0].error_code), "NON_EMPTY_GROUP");
-    client.ask(1, &heartbeat("g", -1)).await;
-    assert_eq!(name_of(client.ask(2, &delete).await.results[0].error_code), "NONE");
+    assert_eq!(name_of(client.call(2, &delete).await.results[0].error_code), "NON_EMPTY_GROUP");
+    client.call(1, &heartbeat("g", -1)).await;
+    assert_eq!(name_of(client.call(2, &delete).await.results[0].error_code), "NONE");
     assert_eq!(name_of(described(&broker).await.error_code), "GROUP_ID_NOT_FOUND");
 }
 
@@ -133,7 +133,7 @@ async fn every_version_has_its_fields() {
         let group = format!("g{version}");
         let user_endpoint = Some(Endpoint { host: "h".into(), port: 80, ..Default::default() });
         let joined =
-            client.ask(version, &StreamsGroupHeartbeatRequest { user_endpoint, ..join(&group) }).await;
+            client.call(version, &StreamsGroupHeartbeatRequest { user_endpoint, ..join(&group) }).await;
         assert_eq!(
             (joined.member_epoch, joined.heartbeat_interval_ms, joined.acceptable_recovery_lag),
             (2, 5_000, lag)
@@ -142,7 +142,7 @@ async fn every_version_has_its_fields() {
         assert_eq!(joined.partitions_by_user_endpoint.unwrap()[0].active_partitions[0].partitions, [0, 1]);
         let request =
             StreamsGroupDescribeRequest { include_topology_description: version == 1, ..describe(&group) };
-        let found = client.ask(version, &request).await.groups.remove(0);
+        let found = client.call(version, &request).await.groups.remove(0);
         assert_eq!(
             (found.assignor_name.as_deref(), i16::from(found.topology_description_status)),
             (assignor, version)
@@ -150,7 +150,7 @@ async fn every_version_has_its_fields() {
         assert_eq!(found.members[0].assignment, found.members[0].target_assignment);
     }
     let update = StreamsGroupTopologyDescriptionUpdateRequest { group_id: "g1".into(), ..Default::default() };
-    assert_eq!(name_of(client.ask(0, &update).await.error_code), "UNSUPPORTED_VERSION");
+    assert_eq!(name_of(client.call(0, &update).await.error_code), "UNSUPPORTED_VERSION");
 }
 
 #[tokio::test]
@@ -162,7 +162,7 @@ async fn a_failed_creation_is_told_in_the_status_and_the_group_is_listed_as_not_
     assert_eq!(response.active_tasks, Some(Vec::new()));
     for state in ["NotReady", "not_ready"] {
         let listed = client
-            .ask(5, &ListGroupsRequest { states_filter: vec![state.into()], ..Default::default() })
+            .call(5, &ListGroupsRequest { states_filter: vec![state.into()], ..Default::default() })
             .await;
         assert_eq!((&*listed.groups[0].group_type, &*listed.groups[0].protocol_type), ("streams", "streams"));
     }
@@ -181,19 +181,19 @@ async fn a_failed_creation_is_told_in_the_status_and_the_group_is_listed_as_not_
 #[tokio::test]
 async fn an_empty_group_changes_between_classic_and_streams_and_keeps_its_offsets() {
     let (_broker, mut client) = broker(&[]).await;
-    client.ask(9, &groups::commit("g", 0, 7)).await;
-    assert_eq!(name_of(client.ask(1, &join("g")).await.error_code), "NONE");
+    client.call(9, &groups::commit("g", 0, 7)).await;
+    assert_eq!(name_of(client.call(1, &join("g")).await.error_code), "NONE");
     assert_eq!(
-        name_of(client.ask(9, &groups::join("g", "")).await.error_code),
+        name_of(client.call(9, &groups::join("g", "")).await.error_code),
         "INCONSISTENT_GROUP_PROTOCOL"
     );
-    client.ask(1, &heartbeat("g", -1)).await;
-    assert_eq!(name_of(client.ask(9, &groups::join("g", "stranger")).await.error_code), "UNKNOWN_MEMBER_ID");
-    assert_eq!(client.ask(1, &describe("g")).await.groups[0].group_state, "Empty");
-    assert_eq!(name_of(client.ask(9, &groups::join("g", "")).await.error_code), "MEMBER_ID_REQUIRED");
-    assert_eq!(name_of(client.ask(1, &describe("g")).await.groups[0].error_code), "GROUP_ID_NOT_FOUND");
+    client.call(1, &heartbeat("g", -1)).await;
+    assert_eq!(name_of(client.call(9, &groups::join("g", "stranger")).await.error_code), "UNKNOWN_MEMBER_ID");
+    assert_eq!(client.call(1, &describe("g")).await.groups[0].group_state, "Empty");
+    assert_eq!(name_of(client.call(9, &groups::join("g", "")).await.error_code), "MEMBER_ID_REQUIRED");
+    assert_eq!(name_of(client.call(1, &describe("g")).await.groups[0].error_code), "GROUP_ID_NOT_FOUND");
     let all = OffsetFetchRequestGroup { group_id: "g".into(), topics: None, ..Default::default() };
-    let fetched = client.ask(9, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
+    let fetched = client.call(9, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
     assert_eq!(fetched.groups[0].topics[0].partitions[0].committed_offset, 7);
 }
 
@@ -209,10 +209,10 @@ async fn codes_of_both_protocols(client: &mut Client) -> [&'static str; 4] {
     };
     let consumers = ConsumerGroupDescribeRequest { group_ids: vec!["c".into()], ..Default::default() };
     let codes = [
-        client.ask(1, &join("g")).await.error_code,
-        client.ask(1, &describe("g")).await.groups[0].error_code,
-        client.ask(1, &consumer).await.error_code,
-        client.ask(1, &consumers).await.groups[0].error_code,
+        client.call(1, &join("g")).await.error_code,
+        client.call(1, &describe("g")).await.groups[0].error_code,
+        client.call(1, &consumer).await.error_code,
+        client.call(1, &consumers).await.groups[0].error_code,
     ];
     codes.map(name_of)
 }
@@ -233,7 +233,7 @@ async fn a_protocol_is_served_only_while_its_feature_and_the_configuration_enabl
             upgrade_type: 2 - max_version_level as i8,
             ..Default::default()
         };
-        client.ask(2, &UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }).await;
+        client.call(2, &UpdateFeaturesRequest { feature_updates: vec![update], ..Default::default() }).await;
         assert_eq!(codes_of_both_protocols(&mut client).await, expected, "{feature}={max_version_level}");
     }
     broker.set(&[("group.coordinator.rebalance.protocols", "classic")]);
@@ -258,6 +258,6 @@ async fn the_groups_command_shows_the_tasks_from_a_broker_and_from_its_directory
     }
     let mut without_source = join("waiting");
     without_source.topology.as_mut().unwrap().subtopologies[0].source_topics = vec!["missing".into()];
-    client.ask(1, &without_source).await;
+    client.call(1, &without_source).await;
     assert_eq!(shown("waiting").map(|group| group["state"].clone()), ["NotReady"; 2]);
 }

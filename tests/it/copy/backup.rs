@@ -9,12 +9,12 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Process, Said, Serving, klamm, run, run_with_input};
+use crate::support::{CommandOutput, Process, Server, klamm, run, run_with_input};
 
 const EVERYTHING: &str = "%p %o %T %k %s\n";
 
 struct Scene {
-    source: Serving,
+    source: Server,
     backup: TempDir,
 }
 
@@ -22,18 +22,18 @@ fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
-fn produce(broker: &Serving, line: &str, numbers: std::ops::Range<u32>) {
+fn produce(broker: &Server, line: &str, numbers: std::ops::Range<u32>) {
     let lines: String = numbers.map(|number| format!("{}:{number}\n", number % 3)).collect();
     run_with_input(klamm().args(["produce", "-K", ":", "-b", broker.address()]).args(words(line)), &lines)
-        .well();
+        .succeeded();
 }
 
-fn on(dir: &Path, line: &str) -> Said {
+fn on(dir: &Path, line: &str) -> CommandOutput {
     run(klamm().args(words(line)).arg("-d").arg(dir))
 }
 
-fn sorted(said: Said) -> Vec<String> {
-    let mut lines: Vec<String> = said.well().lines().map(str::to_owned).collect();
+fn sorted(said: CommandOutput) -> Vec<String> {
+    let mut lines: Vec<String> = said.succeeded().lines().map(str::to_owned).collect();
     lines.sort();
     lines
 }
@@ -51,7 +51,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 
 fn copy_of(dir: &Path) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
-    run(Command::new("cp").arg("-a").arg(dir.join(".")).arg(copy.path())).well();
+    run(Command::new("cp").arg("-a").arg(dir.join(".")).arg(copy.path())).succeeded();
     copy
 }
 
@@ -59,9 +59,9 @@ impl Scene {
     /// The source has 20 records in topic `t`, of which group `g` has read 5.
     fn new(arguments: &str) -> Self {
         let arguments = format!("--set group.initial.rebalance.delay.ms=0 --topic t:2 {arguments}");
-        let source = Serving::start(&words(arguments.trim_end()));
+        let source = Server::start(&words(arguments.trim_end()));
         produce(&source, "t", 0..20);
-        source.ask(&words("consume t -g g -c 5")).well();
+        source.run(&words("consume t -g g -c 5")).succeeded();
         Self { source, backup: tempfile::tempdir().unwrap() }
     }
 
@@ -75,7 +75,7 @@ impl Scene {
         command
     }
 
-    fn back_up(&self, flags: &[&str]) -> Said {
+    fn back_up(&self, flags: &[&str]) -> CommandOutput {
         run(&mut self.command(flags))
     }
 
@@ -88,7 +88,7 @@ impl Scene {
     }
 
     fn given(&self, topic: &str) -> Vec<String> {
-        sorted(self.source.ask(&["consume", topic, "-e", "-f", EVERYTHING]))
+        sorted(self.source.run(&["consume", topic, "-e", "-f", EVERYTHING]))
     }
 
     #[track_caller]
@@ -101,19 +101,19 @@ impl Scene {
 #[test]
 fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
     let scene = Scene::new("--topic _schemas:1,cleanup.policy=compact --topic other:1");
-    scene.source.ask(&words("configs set topic:t retention.ms=1234567")).well();
-    scene.source.ask(&words("quotas set user:bert consumer_byte_rate=1000")).well();
-    scene.back_up(&["t"]).well();
+    scene.source.run(&words("configs set topic:t retention.ms=1234567")).succeeded();
+    scene.source.run(&words("quotas set user:bert consumer_byte_rate=1000")).succeeded();
+    scene.back_up(&["t"]).succeeded();
     let before = files(scene.dir());
     assert_eq!(scene.saved("t"), scene.given("t"));
     for line in ["groups export g", "offsets get t", "configs get topic:t retention.ms", "quotas list"] {
-        assert_eq!(on(scene.dir(), line).well(), scene.source.ask(&words(line)).well(), "{line}");
+        assert_eq!(on(scene.dir(), line).succeeded(), scene.source.run(&words(line)).succeeded(), "{line}");
     }
-    let topics = on(scene.dir(), "topics list").well();
+    let topics = on(scene.dir(), "topics list").succeeded();
     assert!(topics.contains("_schemas") && !topics.contains("other"), "{topics}");
-    let id = |said: Said| said.json()[0]["id"].as_str().unwrap().to_owned();
+    let id = |said: CommandOutput| said.json()[0]["id"].as_str().unwrap().to_owned();
     let describe = "topics describe t --json";
-    assert_eq!(id(on(scene.dir(), describe)), id(scene.source.ask(&words(describe))));
+    assert_eq!(id(on(scene.dir(), describe)), id(scene.source.run(&words(describe))));
     for line in [
         "groups list",
         "acls list",
@@ -134,26 +134,26 @@ fn commands_read_a_backup_as_they_read_its_source_and_leave_it_unchanged() {
 #[test]
 fn a_served_copy_has_the_groups_and_loses_no_record_of_a_new_producer() {
     let scene = Scene::new("");
-    scene.back_up(&[]).well();
-    let served = Serving::on(scene.copy(), &words("--set group.initial.rebalance.delay.ms=0"));
+    scene.back_up(&[]).succeeded();
+    let served = Server::on(scene.copy(), &words("--set group.initial.rebalance.delay.ms=0"));
     // The same sequence numbers as the source's first producer, which had the first ID.
     produce(&served, "t", 0..20);
-    assert_eq!(sorted(served.ask(&words("consume t -e"))).len(), 40);
-    assert_eq!(sorted(served.ask(&words("consume t -g g -e"))).len(), 35);
-    run(klamm().arg("verify").arg(served.dir())).well();
+    assert_eq!(sorted(served.run(&words("consume t -e"))).len(), 40);
+    assert_eq!(sorted(served.run(&words("consume t -g g -e"))).len(), 35);
+    run(klamm().arg("verify").arg(served.dir())).succeeded();
 }
 
 #[test]
 fn a_backup_continues_only_in_its_own_untouched_directory() {
-    let (scene, other) = (Scene::new(""), Serving::start(&[]));
-    let into = |broker: &Serving, dir: &Path| run(klamm().args(["backup", "-b", broker.address()]).arg(dir));
+    let (scene, other) = (Scene::new(""), Server::start(&[]));
+    let into = |broker: &Server, dir: &Path| run(klamm().args(["backup", "-b", broker.address()]).arg(dir));
     assert!(into(&scene.source, other.dir()).failed(1).contains("is not a backup"));
-    scene.back_up(&[]).well();
+    scene.back_up(&[]).succeeded();
     let before = files(scene.dir());
     assert!(into(&other, scene.dir()).failed(1).contains("is a backup of cluster"));
     assert!(files(scene.dir()) == before);
     let written = scene.copy();
-    run_with_input(klamm().args(["produce", "t", "-d"]).arg(written.path()), "one more\n").well();
+    run_with_input(klamm().args(["produce", "t", "-d"]).arg(written.path()), "one more\n").succeeded();
     assert!(into(&scene.source, written.path()).failed(1).contains("has been written to since"));
     let damaged = scene.copy();
     fs::remove_dir_all(damaged.path().join("t-0")).unwrap();
@@ -167,14 +167,14 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
     for topic in ["trimmed", "gone"] {
         produce(&scene.source, topic, 0..4);
     }
-    scene.back_up(&[]).well();
+    scene.back_up(&[]).succeeded();
     let [old, gone] = ["t", "gone"].map(|topic| scene.given(topic));
     produce(&scene.source, "trimmed", 4..7);
     produce(&scene.source, "trimmed", 7..9);
     for line in
         ["offsets trim trimmed:0=7 --execute", "topics delete t gone --execute", "topics create t -p 1"]
     {
-        scene.source.ask(&words(line)).well();
+        scene.source.run(&words(line)).succeeded();
     }
     produce(&scene.source, "t", 100..103);
     let said = scene.back_up(&[]).failed(3);
@@ -183,15 +183,15 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
         [scene.saved("old.1.t"), scene.saved("gone"), scene.saved("t")],
         [old, gone, scene.given("t")]
     );
-    assert_eq!(on(scene.dir(), "consume trimmed -e").well(), "0\n1\n2\n3\n7\n8\n");
+    assert_eq!(on(scene.dir(), "consume trimmed -e").succeeded(), "0\n1\n2\n3\n7\n8\n");
     assert!(
-        !on(scene.dir(), "groups list").well().contains("classic"),
+        !on(scene.dir(), "groups list").succeeded().contains("classic"),
         "the offsets were those of the old topic"
     );
     scene.assert_sound();
-    scene.back_up(&["--keep", "1ms"]).well();
-    assert_eq!(on(scene.dir(), "consume trimmed -e").well().lines().last(), Some("8"));
-    let topics = on(scene.dir(), "topics list").well();
+    scene.back_up(&["--keep", "1ms"]).succeeded();
+    assert_eq!(on(scene.dir(), "consume trimmed -e").succeeded().lines().last(), Some("8"));
+    let topics = on(scene.dir(), "topics list").succeeded();
     assert!(!topics.contains("old.1.t") && !topics.contains("gone"), "{topics}");
     assert_eq!(scene.saved("t"), scene.given("t"));
     scene.assert_sound();
@@ -203,20 +203,20 @@ fn a_partition_whose_source_lost_records_stops_until_it_is_cut() {
     produce(&scene.source, "u", 0..3);
     let lagging_replica = copy_of(scene.source.dir());
     produce(&scene.source, "u", 3..6);
-    scene.source.ask(&words("consume u -g reader -e")).well();
-    scene.back_up(&[]).well();
+    scene.source.run(&words("consume u -g reader -e")).succeeded();
+    scene.back_up(&[]).succeeded();
     let (before, segment) = (scene.saved("u"), scene.dir().join("u-0/00000000000000000000.log"));
     let (link, bytes) = (lagging_replica.path().join("link"), fs::read(&segment).unwrap());
     fs::hard_link(&segment, &link).unwrap();
-    scene.source = Serving::on(lagging_replica, &[]);
+    scene.source = Server::on(lagging_replica, &[]);
     produce(&scene.source, "u", 10..15);
     let said = scene.back_up(&[]).failed(1);
     assert!(said.contains("offsets 3 to 5") && said.contains("--cut"), "{said}");
     assert_eq!(scene.saved("u"), before);
-    scene.back_up(&["--cut"]).well();
+    scene.back_up(&["--cut"]).succeeded();
     assert_eq!([scene.saved("u"), scene.saved("old.1.u")], [scene.given("u"), before[3..].to_vec()]);
     assert_eq!(fs::read(&link).unwrap(), bytes);
-    assert_eq!(on(scene.copy().path(), "consume u -g reader -e").well(), "10\n11\n12\n13\n14\n");
+    assert_eq!(on(scene.copy().path(), "consume u -g reader -e").succeeded(), "10\n11\n12\n13\n14\n");
     scene.assert_sound();
 }
 
@@ -226,17 +226,17 @@ fn a_time_before_a_cut_restores_the_records_and_the_groups_of_that_time() {
     produce(&scene.source, "u", 0..3);
     let lagging_replica = copy_of(scene.source.dir());
     produce(&scene.source, "u", 3..6);
-    scene.source.ask(&words("consume u -g reader -c 5")).well();
-    scene.back_up(&[]).well();
+    scene.source.run(&words("consume u -g reader -c 5")).succeeded();
+    scene.back_up(&[]).succeeded();
     let (before, until) = (scene.saved("u"), crate::support::in_process::now_ms().to_string());
-    scene.source = Serving::on(lagging_replica, &[]);
+    scene.source = Server::on(lagging_replica, &[]);
     produce(&scene.source, "u", 10..15);
-    scene.back_up(&["--cut"]).well();
-    let target = Serving::start(&words("--set group.initial.rebalance.delay.ms=0"));
-    let said = target.ask(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
+    scene.back_up(&["--cut"]).succeeded();
+    let target = Server::start(&words("--set group.initial.rebalance.delay.ms=0"));
+    let said = target.run(&["restore", scene.dir().to_str().unwrap(), "u", "--until", &until, "--execute"]);
     assert!(said.code == Some(0) && said.err.contains("are those of old.1.u"), "{said:?}");
-    assert_eq!(sorted(target.ask(&["consume", "u", "-e", "-f", EVERYTHING])), before);
-    assert_eq!(target.ask(&words("consume u -g reader -e")).well(), "5\n");
+    assert_eq!(sorted(target.run(&["consume", "u", "-e", "-f", EVERYTHING])), before);
+    assert_eq!(target.run(&words("consume u -g reader -e")).succeeded(), "5\n");
 }
 
 #[test]
@@ -245,27 +245,27 @@ fn keep_needs_a_unit_and_spares_a_topic_that_may_no_longer_be_described() {
     let scene = Scene::new(&format!("{authorizer} --set allow.everyone.if.no.acl.found=true"));
     assert!(scene.back_up(&["--keep", "90"]).failed(2).contains("needs a unit"));
     assert!(scene.back_up(&["x*"]).failed(1).contains("no topic of the source matches"));
-    scene.back_up(&[]).well();
-    scene.source.ask(&words("acls deny ANONYMOUS all topic:t")).well();
+    scene.back_up(&[]).succeeded();
+    scene.source.run(&words("acls deny ANONYMOUS all topic:t")).succeeded();
     for _ in 0..2 {
         assert!(scene.back_up(&["--keep", "1ms"]).failed(1).contains("'describe' on topic:t"));
     }
-    scene.back_up(&words("--keep 1ms --exclude t")).well();
+    scene.back_up(&words("--keep 1ms --exclude t")).succeeded();
     assert_eq!(scene.saved("t").len(), 20);
 }
 
 #[test]
 fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
     let scene = Scene::new("");
-    scene.back_up(&[]).well();
-    let into = |dir: &Path| scene.source.ask(&["backup", dir.to_str().unwrap()]);
+    scene.back_up(&[]).succeeded();
+    let into = |dir: &Path| scene.source.run(&["backup", dir.to_str().unwrap()]);
     for line in ["topics create u", "offsets trim t:0=1 --execute", "groups reset g t --to latest --execute"]
     {
         let copy = scene.copy();
-        on(copy.path(), line).well();
+        on(copy.path(), line).succeeded();
         assert!(into(copy.path()).failed(1).contains("has been written to since"), "{line}");
     }
-    let served = Serving::on(scene.copy(), &[]);
+    let served = Server::on(scene.copy(), &[]);
     assert!(into(copy_of(served.dir()).path()).failed(1).contains("has been written to since"));
 
     for line in ["consume typo -g g -e", "topics delete typo --execute", "configs set topic:t retention.ms=x"]
@@ -273,7 +273,7 @@ fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
         on(scene.dir(), line).failed(1);
     }
     produce(&scene.source, "t", 20..25);
-    scene.back_up(&[]).well();
+    scene.back_up(&[]).succeeded();
     assert_eq!(scene.saved("t"), scene.given("t"));
     scene.assert_sound();
     assert_eq!(sorted(on(scene.dir(), "consume t -g g -e")).len(), 20);
@@ -281,15 +281,15 @@ fn a_command_that_changes_nothing_leaves_a_backup_continuable() {
 
 #[test]
 fn a_coordinator_topic_that_a_failed_command_has_added_is_removed() {
-    let (source, backup) = (Serving::start(&[]), tempfile::tempdir().unwrap());
+    let (source, backup) = (Server::start(&[]), tempfile::tempdir().unwrap());
     produce(&source, "t", 0..3);
-    let back_up = || source.ask(&["backup", backup.path().to_str().unwrap()]).well();
+    let back_up = || source.run(&["backup", backup.path().to_str().unwrap()]).succeeded();
     back_up();
     on(backup.path(), "groups delete typo --execute");
     on(backup.path(), "consume typo -g g -e").failed(1);
     back_up();
     assert!(!backup.path().join("__consumer_offsets-0").exists());
-    run(klamm().arg("verify").arg(backup.path())).well();
+    run(klamm().arg("verify").arg(backup.path())).succeeded();
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
     for first in [0, 2, 4, 6] {
         produce(&scene.source, "u", first..first + 2);
     }
-    scene.back_up(&["u"]).well();
+    scene.back_up(&["u"]).succeeded();
     let segment = Path::new("u-0/00000000000000000000.log");
     let whole = fs::read(scene.dir().join(segment)).unwrap();
     let (half, mut flipped) = (whole.len() / 2, whole.clone());
@@ -309,17 +309,17 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
         let copy = &copies[number];
         let dir = copy.path().to_str().unwrap();
         fs::write(copy.path().join(segment), damaged).unwrap();
-        run(klamm().args(["verify", "--repair", dir])).well();
-        let ask = |line: &str| scene.source.ask(&words(&line.replace("DIR", dir)));
+        run(klamm().args(["verify", "--repair", dir])).succeeded();
+        let ask = |line: &str| scene.source.run(&words(&line.replace("DIR", dir)));
         assert!(ask("restore DIR u --as v").failed(1).contains("offsets 4 to"));
-        ask("restore DIR u --as v --partial").well();
+        ask("restore DIR u --as v --partial").succeeded();
         assert!(ask("backup DIR u").failed(1).contains("'--cut'"));
-        ask("backup DIR u --cut").well();
-        ask("backup DIR u").well();
-        ask("restore DIR u --as v").well();
+        ask("backup DIR u --cut").succeeded();
+        ask("backup DIR u").succeeded();
+        ask("restore DIR u --as v").succeeded();
         assert!(ask("restore DIR u --as v --until -1h").failed(0).contains("old.1.u has records"));
         assert!(ask("restore DIR u --as v --run 1").failed(1).contains("offsets 4 to"));
-        assert_eq!(on(copy.path(), "consume u -e").well(), ask("consume u -e").well());
+        assert_eq!(on(copy.path(), "consume u -e").succeeded(), ask("consume u -e").succeeded());
     }
 }
 
@@ -328,20 +328,20 @@ fn records_that_were_lost_together_with_the_empty_batch_of_a_gap_are_reported() 
     let scene = Scene::new("--topic u:1");
     let segment = scene.dir().join("u-0/00000000000000000000.log");
     produce(&scene.source, "u", 0..2);
-    scene.back_up(&["u"]).well();
+    scene.back_up(&["u"]).succeeded();
     let gap_at = fs::read(&segment).unwrap().len();
     for first in [2, 4, 6] {
         produce(&scene.source, "u", first..first + 2);
     }
-    scene.source.ask(&words("offsets trim u:0=4 --execute")).well();
+    scene.source.run(&words("offsets trim u:0=4 --execute")).succeeded();
     scene.back_up(&["u"]).failed(3);
     let mut bytes = fs::read(&segment).unwrap();
     bytes[gap_at..gap_at + 100].fill(0);
     fs::write(&segment, bytes).unwrap();
-    run(klamm().args(["verify", "--repair"]).arg(scene.dir())).well();
+    run(klamm().args(["verify", "--repair"]).arg(scene.dir())).succeeded();
     assert!(scene.back_up(&["u"]).failed(1).contains("offsets 4 to 5"));
     scene.back_up(&["u", "--cut"]).failed(3);
-    assert_eq!(on(scene.dir(), "consume u -e").well(), "0\n1\n4\n5\n6\n7\n");
+    assert_eq!(on(scene.dir(), "consume u -e").succeeded(), "0\n1\n4\n5\n6\n7\n");
 }
 
 #[test]
@@ -356,17 +356,17 @@ fn records_that_the_source_has_lost_in_a_repair_are_no_loss_of_the_backup() {
         let at = at(bytes.len());
         bytes[at] ^= 1;
         fs::write(&segment, bytes).unwrap();
-        run(klamm().args(["verify", "--repair"]).arg(dir)).well();
+        run(klamm().args(["verify", "--repair"]).arg(dir)).succeeded();
     };
-    scene.back_up(&["u"]).well();
+    scene.back_up(&["u"]).succeeded();
     let repaired = scene.copy();
     damage_and_repair(repaired.path(), |size| size / 3 + 66);
-    (scene.source, scene.backup) = (Serving::on(repaired, &[]), tempfile::tempdir().unwrap());
-    scene.back_up(&["u"]).well();
+    (scene.source, scene.backup) = (Server::on(repaired, &[]), tempfile::tempdir().unwrap());
+    scene.back_up(&["u"]).succeeded();
     // The `.kept` file of this repair makes the next runs read the segment.
     damage_and_repair(scene.dir(), |_| 66);
-    scene.back_up(&["u", "--cut"]).well();
-    scene.back_up(&["u"]).well();
+    scene.back_up(&["u", "--cut"]).succeeded();
+    scene.back_up(&["u"]).succeeded();
     assert_eq!(scene.saved("u"), scene.given("u"));
 }
 
@@ -374,17 +374,17 @@ fn records_that_the_source_has_lost_in_a_repair_are_no_loss_of_the_backup() {
 fn a_share_group_continues_on_a_copy() {
     let scene = Scene::new("--topic jobs:1");
     produce(&scene.source, "jobs", 0..4);
-    let work = |broker: &Serving| {
+    let work = |broker: &Server| {
         run(klamm().args(["work", "-b", broker.address()]).args(words("jobs -g workers -e -- cat")))
     };
-    assert_eq!(work(&scene.source).well(), "0\n1\n2\n3\n");
+    assert_eq!(work(&scene.source).succeeded(), "0\n1\n2\n3\n");
     produce(&scene.source, "jobs", 4..7);
-    scene.back_up(&[]).well();
+    scene.back_up(&[]).succeeded();
     assert_eq!(
-        on(scene.dir(), "groups export workers").well(),
-        scene.source.ask(&words("groups export workers")).well()
+        on(scene.dir(), "groups export workers").succeeded(),
+        scene.source.run(&words("groups export workers")).succeeded()
     );
-    assert_eq!(work(&Serving::on(scene.copy(), &[])).well(), "4\n5\n6\n");
+    assert_eq!(work(&Server::on(scene.copy(), &[])).succeeded(), "4\n5\n6\n");
 }
 
 #[test]
@@ -392,18 +392,19 @@ fn nothing_expires_in_a_backup_until_it_is_released() {
     let scene = Scene::new("--topic old:1 --topic keyed:1,cleanup.policy=compact,segment.ms=1");
     produce(&scene.source, "old", 0..9);
     produce(&scene.source, "keyed", 0..9);
-    scene.back_up(&[]).well();
+    scene.back_up(&[]).succeeded();
     let copy = scene.copy();
-    let count =
-        || ["consume old -e", "consume keyed -e"].map(|line| on(copy.path(), line).well().lines().count());
+    let count = || {
+        ["consume old -e", "consume keyed -e"].map(|line| on(copy.path(), line).succeeded().lines().count())
+    };
     // Each command that writes ends with retention and compaction.
     run_with_input(klamm().args(words("produce keyed -K : -d")).arg(copy.path()), "in:a new segment\n")
-        .well();
-    on(copy.path(), "configs set topic:old retention.ms=1").well();
-    on(copy.path(), "topics create one").well();
+        .succeeded();
+    on(copy.path(), "configs set topic:old retention.ms=1").succeeded();
+    on(copy.path(), "topics create one").succeeded();
     assert_eq!(count(), [9, 10]);
-    run(klamm().args(["backup", "--release"]).arg(copy.path())).well();
-    on(copy.path(), "topics create two").well();
+    run(klamm().args(["backup", "--release"]).arg(copy.path())).succeeded();
+    on(copy.path(), "topics create two").succeeded();
     assert_eq!(count(), [0, 4]);
 }
 
@@ -411,11 +412,11 @@ fn nothing_expires_in_a_backup_until_it_is_released() {
 fn copied_acls_are_enforced_once_a_served_backup_has_users_or_an_authorizer() {
     let authorizer = "--set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let scene = Scene::new(&format!("{authorizer} --set super.users=User:ANONYMOUS"));
-    scene.source.ask(&words("acls allow bert consume topic:t group:g")).well();
-    scene.back_up(&[]).well();
-    assert_eq!(sorted(Serving::on(scene.copy(), &[]).ask(&words("consume t -e"))).len(), 20);
-    Serving::on(scene.copy(), &words(authorizer)).ask(&words("consume t -e")).failed(1);
-    assert_eq!(sorted(on(scene.copy().path(), "acls list")), sorted(scene.source.ask(&words("acls list"))));
+    scene.source.run(&words("acls allow bert consume topic:t group:g")).succeeded();
+    scene.back_up(&[]).succeeded();
+    assert_eq!(sorted(Server::on(scene.copy(), &[]).run(&words("consume t -e"))).len(), 20);
+    Server::on(scene.copy(), &words(authorizer)).run(&words("consume t -e")).failed(1);
+    assert_eq!(sorted(on(scene.copy().path(), "acls list")), sorted(scene.source.run(&words("acls list"))));
 }
 
 #[test]

@@ -6,33 +6,33 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use crate::storage::adoption::copy_folder;
-use crate::support::{Said, Serving, eventually_blocking, klamm, run};
+use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run};
 
-fn produce(broker: &Serving, arguments: &[&str], lines: &str) {
+fn produce(broker: &Server, arguments: &[&str], lines: &str) {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, lines).unwrap();
-    broker.ask(&[&["produce"], arguments, &[file.path().to_str().unwrap()]].concat()).well();
+    broker.run(&[&["produce"], arguments, &[file.path().to_str().unwrap()]].concat()).succeeded();
 }
 
-fn backup(broker: &Serving) -> TempDir {
+fn backup(broker: &Server) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    broker.ask(&["backup", dir.path().to_str().unwrap()]).well();
+    broker.run(&["backup", dir.path().to_str().unwrap()]).succeeded();
     dir
 }
 
-fn against(broker: &Serving, other: &Path, more: &[&str]) -> Said {
-    broker.ask(&[&["verify", "--timeout", "1s", "--against", other.to_str().unwrap()], more].concat())
+fn against(broker: &Server, other: &Path, more: &[&str]) -> CommandOutput {
+    broker.run(&[&["verify", "--timeout", "1s", "--against", other.to_str().unwrap()], more].concat())
 }
 
 #[track_caller]
-fn difference(said: &Said) -> String {
+fn difference(said: &CommandOutput) -> String {
     assert_eq!(said.code, Some(3), "{said:?}");
     said.out.lines().next().unwrap().to_owned()
 }
 
 #[test]
 fn a_backup_is_equal_until_the_source_grows() {
-    let source = Serving::start(&[]);
+    let source = Server::start(&[]);
     produce(&source, &["t"], "a\nb\n");
     let copy = backup(&source);
     let rows = against(&source, copy.path(), &["--json"]).json();
@@ -43,7 +43,7 @@ fn a_backup_is_equal_until_the_source_grows() {
     assert!(line.starts_with("difference: t-0: offset 2: records are on one side only"), "{line}");
     let reversed = run(klamm().args(["verify", "--against", source.address(), "-d"]).arg(copy.path()));
     assert!(difference(&reversed).contains(&format!("{}: has them", source.address())));
-    against(&source, copy.path(), &["--overlap"]).well();
+    against(&source, copy.path(), &["--overlap"]).succeeded();
 
     produce(&source, &["u"], "a\n");
     assert!(against(&source, copy.path(), &[]).out.contains("difference: topic u: it is only in"));
@@ -52,35 +52,35 @@ fn a_backup_is_equal_until_the_source_grows() {
 
 #[test]
 fn a_backup_may_have_what_the_source_has_deleted() {
-    let source = Serving::start(&[]);
+    let source = Server::start(&[]);
     for (topic, lines) in [("t", "a\nb\n"), ("t", "c\n"), ("gone", "x\n")] {
         produce(&source, &[topic], lines);
     }
     let copy = backup(&source);
-    source.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
-    source.ask(&["topics", "delete", "gone", "--execute"]).well();
+    source.run(&["offsets", "trim", "t:0=2", "--execute"]).succeeded();
+    source.run(&["topics", "delete", "gone", "--execute"]).succeeded();
     assert!(difference(&against(&source, copy.path(), &[])).contains("topic gone: it is only in"));
-    source.ask(&["backup", copy.path().to_str().unwrap()]).well();
+    source.run(&["backup", copy.path().to_str().unwrap()]).succeeded();
     let said = against(&source, copy.path(), &[]);
     assert!(said.err.contains("topic t: 2 offsets were not compared"), "{said:?}");
-    said.well();
+    said.succeeded();
 
     produce(&source, &["t"], "missed\n");
-    source.ask(&["offsets", "trim", "t:0=4", "--execute"]).well();
+    source.run(&["offsets", "trim", "t:0=4", "--execute"]).succeeded();
     let line = difference(&against(&source, copy.path(), &[]));
     assert!(line.contains("offset 3: one log ends before the other starts"), "{line}");
 }
 
 #[test]
 fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
-    let source = Serving::start(&[]);
+    let source = Server::start(&[]);
     produce(&source, &["t"], "a\nb\n");
-    let (copy, served) = (backup(&source), Serving::on(backup(&source), &[]));
-    source.ask(&["restore", copy.path().to_str().unwrap(), "t", "--as", "again", "--execute"]).well();
-    against(&source, copy.path(), &["again=t"]).well();
+    let (copy, served) = (backup(&source), Server::on(backup(&source), &[]));
+    source.run(&["restore", copy.path().to_str().unwrap(), "t", "--as", "again", "--execute"]).succeeded();
+    against(&source, copy.path(), &["again=t"]).succeeded();
     assert!(difference(&against(&source, copy.path(), &[])).contains("topic again: it is only in"));
-    source.ask(&["offsets", "trim", "again:0=2", "--execute"]).well();
-    served.ask(&["offsets", "trim", "t:0=2", "--execute"]).well();
+    source.run(&["offsets", "trim", "again:0=2", "--execute"]).succeeded();
+    served.run(&["offsets", "trim", "t:0=2", "--execute"]).succeeded();
     for (other, topic) in [(copy.path(), "again=t"), (Path::new(served.address()), "t")] {
         let line = difference(&against(&source, other, &[topic]));
         assert!(line.contains("offsets 0-1: records are on one side only"), "{line}");
@@ -90,11 +90,11 @@ fn a_copy_that_has_lost_its_oldest_records_is_not_equal() {
 
 #[test]
 fn the_first_batch_that_differs_is_named_and_so_is_damage() {
-    let one = Serving::start(&[]);
+    let one = Server::start(&[]);
     produce(&one, &["t"], "same\n");
-    let other = Serving::on(backup(&one), &[]);
+    let other = Server::on(backup(&one), &[]);
     let compare = |more: &[&str]| against(&one, Path::new(other.address()), more);
-    compare(&[]).well();
+    compare(&[]).succeeded();
     for (broker, lines) in [(&one, "left\n"), (&other, "right\n"), (&one, "x\n"), (&other, "y\n")] {
         produce(broker, &["t"], lines);
     }
@@ -102,7 +102,7 @@ fn the_first_batch_that_differs_is_named_and_so_is_damage() {
     assert_eq!((said.code, said.out.lines().count()), (Some(3), 1), "{said:?}");
     let finding: serde_json::Value = serde_json::from_str(&said.out).unwrap();
     assert_eq!((&finding["offset"], &finding["held"][1]["sides"][0]), (&1.into(), &other.address().into()));
-    other.ask(&["topics", "alter", "t", "-p", "2"]).well();
+    other.run(&["topics", "alter", "t", "-p", "2"]).succeeded();
     assert!(difference(&compare(&[])).contains("partition counts differ"));
 
     let copy = backup(&one);
@@ -116,28 +116,28 @@ fn the_first_batch_that_differs_is_named_and_so_is_damage() {
 
 #[test]
 fn a_topic_can_have_another_name_on_the_other_side() {
-    let broker = Serving::start(&[]);
+    let broker = Server::start(&[]);
     produce(&broker, &["t"], "a\n");
     let copy = tempfile::tempdir().unwrap();
     copy_folder(&backup(&broker).path().join("t-0"), &copy.path().join("renamed-0"));
-    against(&broker, copy.path(), &["t=renamed"]).well();
+    against(&broker, copy.path(), &["t=renamed"]).succeeded();
     assert!(difference(&against(&broker, copy.path(), &["t"])).contains("topic t: it is only in"));
 }
 
 #[test]
 fn records_that_compaction_has_replaced_since_are_no_difference() {
-    let source = Serving::start(&["--set", "log.cleaner.backoff.ms=1"]);
+    let source = Server::start(&["--set", "log.cleaner.backoff.ms=1"]);
     let settings = ["--config", "internal.segment.bytes=500", "--config", "cleanup.policy=compact"];
-    source.ask(&[&["topics", "create", "t"], &settings[..]].concat()).well();
+    source.run(&[&["topics", "create", "t"], &settings[..]].concat()).succeeded();
     let lines = |count: usize| (0..count).map(|at| format!("key-{}:{at}\n", at % 3)).collect::<String>();
     let keyed = ["t", "-K", ":", "-X", "batch.size=1"];
     produce(&source, &keyed, &lines(3));
     let early = backup(&source);
     produce(&source, &keyed, &lines(60));
     eventually_blocking("the source is compacted", || {
-        source.ask(&["consume", "t", "-c", "1", "-f", "%o"]).well().parse::<i64>().unwrap() >= 3
+        source.run(&["consume", "t", "-c", "1", "-f", "%o"]).succeeded().parse::<i64>().unwrap() >= 3
     });
-    against(&source, early.path(), &["--overlap"]).well();
-    source.ask(&["backup", early.path().to_str().unwrap()]).well();
-    against(&source, early.path(), &[]).well();
+    against(&source, early.path(), &["--overlap"]).succeeded();
+    source.run(&["backup", early.path().to_str().unwrap()]).succeeded();
+    against(&source, early.path(), &[]).succeeded();
 }

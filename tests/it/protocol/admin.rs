@@ -58,7 +58,7 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
             client_software_version: Str::from("1.0"),
             ..ApiVersionsRequest::default()
         };
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert_eq!(response.error_code, 0);
         let range = |key: ApiKey| {
             let found = response.api_keys.iter().find(|api| api.api_key == key as i16);
@@ -84,7 +84,7 @@ async fn only_what_is_built_is_advertised_in_every_version_of_api_versions() {
     }
     let bad_name =
         ApiVersionsRequest { client_software_name: Str::from("-"), ..ApiVersionsRequest::default() };
-    assert_eq!(name_of(client.ask(3, &bad_name).await.error_code), "INVALID_REQUEST");
+    assert_eq!(name_of(client.call(3, &bad_name).await.error_code), "INVALID_REQUEST");
 }
 
 #[tokio::test]
@@ -97,14 +97,14 @@ async fn an_unknown_version_of_api_versions_is_answered_in_version_0() {
     let response = ApiVersionsResponse::decode(&mut decoder, 0).unwrap();
     assert_eq!(name_of(response.error_code), "UNSUPPORTED_VERSION");
     assert_eq!((response.api_keys[0].api_key, response.api_keys[0].max_version), (18, 5));
-    assert_eq!(client.ask(4, &greeting()).await.error_code, 0, "the connection goes on");
+    assert_eq!(client.call(4, &greeting()).await.error_code, 0, "the connection goes on");
 }
 
 #[tokio::test]
 async fn a_client_that_means_another_cluster_or_node_is_sent_back_to_its_bootstrap_servers() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
-    let cluster_id = client.ask_latest(&DescribeClusterRequest::default()).await.cluster_id;
+    let cluster_id = client.call_latest(&DescribeClusterRequest::default()).await.cluster_id;
     for (cluster_id, node_id, code) in [
         (None, -1, "NONE"),
         (Some(cluster_id.clone()), 1, "NONE"),
@@ -114,7 +114,7 @@ async fn a_client_that_means_another_cluster_or_node_is_sent_back_to_its_bootstr
         (None, 1, "INVALID_REQUEST"),
     ] {
         let request = ApiVersionsRequest { cluster_id, node_id, ..greeting() };
-        let response = client.ask(5, &request).await;
+        let response = client.call(5, &request).await;
         assert_eq!(name_of(response.error_code), code, "{request:?}");
         assert_eq!(response.api_keys.is_empty(), code != "NONE", "{request:?}");
     }
@@ -145,7 +145,7 @@ async fn a_request_that_is_none_closes_its_connection_and_no_other() {
         client.stream.write_all(bytes).await.unwrap();
         assert!(client.is_closed().await, "{bytes:?}");
     }
-    assert_eq!(bystander.ask(4, &greeting()).await.error_code, 0);
+    assert_eq!(bystander.call(4, &greeting()).await.error_code, 0);
 }
 
 #[tokio::test]
@@ -158,16 +158,16 @@ async fn metadata_describes_and_creates_in_every_version() {
             topics: if version == 0 { Some(vec![]) } else { None },
             ..MetadataRequest::default()
         };
-        let response = client.ask(version, &all).await;
+        let response = client.call(version, &all).await;
         assert_eq!((response.brokers.len(), response.topics[0].partitions.len()), (1, 2), "{version}");
         assert_eq!(response.topics[0].partitions[1].leader_id, 1);
         if version > 0 {
             let nothing = MetadataRequest { allow_auto_topic_creation: version < 4, ..metadata(&[]) };
-            assert!(client.ask(version, &nothing).await.topics.is_empty(), "{version}");
+            assert!(client.call(version, &nothing).await.topics.is_empty(), "{version}");
         }
         let mut request = metadata(&["missing", "no/name"]);
         request.allow_auto_topic_creation = version < 4;
-        let missing = client.ask(version, &request).await;
+        let missing = client.call(version, &request).await;
         let codes: Vec<&str> = missing.topics.iter().map(|topic| name_of(topic.error_code)).collect();
         let expected = if version < 4 { "NONE" } else { "UNKNOWN_TOPIC_OR_PARTITION" };
         assert_eq!(codes, [expected, "INVALID_TOPIC_EXCEPTION"], "{version}");
@@ -177,11 +177,11 @@ async fn metadata_describes_and_creates_in_every_version() {
     }
     let by_id = MetadataRequestTopic { topic_id: id, name: None, ..MetadataRequestTopic::default() };
     let request = MetadataRequest { topics: Some(vec![by_id]), ..MetadataRequest::default() };
-    let response = client.ask(12, &request).await;
+    let response = client.call(12, &request).await;
     assert_eq!(response.topics[0].name.as_deref(), Some("t"));
     let mut created = metadata(&["made"]);
     created.allow_auto_topic_creation = true;
-    let response = client.ask_latest(&created).await;
+    let response = client.call_latest(&created).await;
     assert_eq!((response.topics[0].error_code, response.topics[0].partitions.len()), (0, 1));
     assert_eq!(client.produce("made", 0, batch([&b"x"[..]])).await.base_offset, 0, "it is there at once");
 }
@@ -190,7 +190,7 @@ async fn delete(client: &mut Client, name: &str) {
     let topic = DeleteTopicState { name: Some(Str::from(name)), ..DeleteTopicState::default() };
     let request =
         DeleteTopicsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteTopicsRequest::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
 }
 
 #[tokio::test]
@@ -201,7 +201,7 @@ async fn topics_are_made_grown_and_deleted_on_disk() {
     let more =
         CreatePartitionsTopic { name: Str::from("t"), count: 3, assignments: None, ..Default::default() };
     let request = CreatePartitionsRequest { topics: vec![more], timeout_ms: 1_000, ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.results[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.results[0].error_code, 0);
     assert_eq!(client.produce("t", 2, batch([&b"x"[..]])).await.base_offset, 0);
     assert!(broker.dir().join("t-2/00000000000000000000.log").exists());
 
@@ -240,7 +240,7 @@ async fn list_offsets_finds_times_and_special_times() {
             let topic =
                 ListOffsetsTopic { name: Str::from("t"), partitions: vec![partition], ..Default::default() };
             let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
-            let response = client.ask(version, &request).await;
+            let response = client.call(version, &request).await;
             let answer = &response.topics[0].partitions[0];
             if version < since {
                 assert_eq!(name_of(answer.error_code), "UNSUPPORTED_VERSION", "{version} {timestamp}");
@@ -264,15 +264,15 @@ async fn deleted_records_stay_deleted_over_a_restart() {
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() }
     };
     for version in versions::<DeleteRecordsRequest>() {
-        let answer = client.ask(version, &request(4)).await;
+        let answer = client.call(version, &request(4)).await;
         assert_eq!(answer.topics[0].partitions[0].low_watermark, 4);
-        let beyond = client.ask(version, &request(11)).await;
+        let beyond = client.call(version, &request(11)).await;
         assert_eq!(name_of(beyond.topics[0].partitions[0].error_code), "OFFSET_OUT_OF_RANGE");
     }
     broker.restart().await;
     let mut client = broker.connect();
-    assert_eq!(client.ask_latest(&request(0)).await.topics[0].partitions[0].low_watermark, 4);
-    assert_eq!(client.ask_latest(&request(-1)).await.topics[0].partitions[0].low_watermark, 10);
+    assert_eq!(client.call_latest(&request(0)).await.topics[0].partitions[0].low_watermark, 4);
+    assert_eq!(client.call_latest(&request(-1)).await.topics[0].partitions[0].low_watermark, 10);
 }
 
 #[tokio::test]
@@ -294,7 +294,7 @@ async fn leader_epochs_have_their_ends() {
                 ..Default::default()
             };
             let request = OffsetForLeaderEpochRequest { topics: vec![topic], ..Default::default() };
-            let response = client.ask(version, &request).await;
+            let response = client.call(version, &request).await;
             let answer = &response.topics[0].partitions[0];
             assert_eq!((answer.end_offset, name_of(answer.error_code)), (end, code), "{version}");
         }
@@ -311,7 +311,7 @@ fn config_request(resource_type: i8, name: &str) -> DescribeConfigsRequest {
 }
 
 async fn value_of(client: &mut Client, resource_type: i8, name: &str, key: &str) -> (Option<String>, i8) {
-    let response = client.ask_latest(&config_request(resource_type, name)).await;
+    let response = client.call_latest(&config_request(resource_type, name)).await;
     assert_eq!(response.results[0].error_code, 0, "{:?}", response.results[0].error_message);
     let entry = response.results[0].configs.iter().find(|config| config.name == key).unwrap();
     (entry.value.as_ref().map(ToString::to_string), entry.config_source)
@@ -332,7 +332,7 @@ async fn set(client: &mut Client, resource_type: i8, name: &str, key: &str, valu
     };
     let request =
         incremental::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    client.ask_latest(&request).await.responses[0].error_code
+    client.call_latest(&request).await.responses[0].error_code
 }
 
 #[tokio::test]
@@ -343,7 +343,7 @@ async fn settings_say_where_they_come_from_and_act_at_once() {
     const TOPIC: i8 = 2;
     const BROKER: i8 = 4;
     for version in versions::<DescribeConfigsRequest>() {
-        let response = client.ask(version, &config_request(TOPIC, "t")).await;
+        let response = client.call(version, &config_request(TOPIC, "t")).await;
         assert!(response.results[0].configs.len() > 20, "{version}");
     }
     let retention = value_of(&mut client, TOPIC, "t", "retention.ms").await;
@@ -364,9 +364,9 @@ async fn settings_say_where_they_come_from_and_act_at_once() {
         "INVALID_CONFIG"
     );
     assert_eq!(name_of(set(&mut client, TOPIC, "t", "no.such.key", Some("1")).await), "INVALID_CONFIG");
-    let other = client.ask_latest(&config_request(BROKER, "7")).await;
+    let other = client.call_latest(&config_request(BROKER, "7")).await;
     assert_eq!(name_of(other.results[0].error_code), "INVALID_REQUEST");
-    let unknown = client.ask_latest(&config_request(TOPIC, "nope")).await;
+    let unknown = client.call_latest(&config_request(TOPIC, "nope")).await;
     assert_eq!(name_of(unknown.results[0].error_code), "UNKNOWN_TOPIC_OR_PARTITION");
 
     let entry = alter::AlterableConfig {
@@ -382,7 +382,7 @@ async fn settings_say_where_they_come_from_and_act_at_once() {
     };
     for version in versions::<alter::AlterConfigsRequest>() {
         let request = alter::AlterConfigsRequest { resources: vec![resource.clone()], ..Default::default() };
-        assert_eq!(client.ask(version, &request).await.responses[0].error_code, 0);
+        assert_eq!(client.call(version, &request).await.responses[0].error_code, 0);
     }
     assert_eq!(value_of(&mut client, TOPIC, "t", "retention.ms").await, (Some("5".to_owned()), 1));
 }
@@ -392,14 +392,14 @@ async fn config_resources_are_listed_by_kind() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
-    assert!(client.ask(0, &ListConfigResourcesRequest::default()).await.config_resources.is_empty());
+    assert!(client.call(0, &ListConfigResourcesRequest::default()).await.config_resources.is_empty());
     let topics = ListConfigResourcesRequest { resource_types: vec![2, 4], ..Default::default() };
-    let listed = client.ask(1, &topics).await.config_resources;
+    let listed = client.call(1, &topics).await.config_resources;
     let listed: Vec<(&str, i8)> =
         listed.iter().map(|it| (it.resource_name.as_str(), it.resource_type)).collect();
     assert_eq!(listed, [("t", 2), ("1", 4)]);
     let unknown = ListConfigResourcesRequest { resource_types: vec![99], ..Default::default() };
-    assert_eq!(name_of(client.ask(1, &unknown).await.error_code), "UNSUPPORTED_VERSION");
+    assert_eq!(name_of(client.call(1, &unknown).await.error_code), "UNSUPPORTED_VERSION");
 }
 
 #[tokio::test]
@@ -412,7 +412,7 @@ async fn topic_partitions_come_a_page_at_a_time() {
     let mut request = DescribeTopicPartitionsRequest { response_partition_limit: 2, ..Default::default() };
     let mut pages = Vec::new();
     loop {
-        let response = client.ask_latest(&request).await;
+        let response = client.call_latest(&request).await;
         let page: Vec<(String, usize)> = response
             .topics
             .iter()
@@ -432,7 +432,7 @@ async fn topic_partitions_come_a_page_at_a_time() {
     assert_eq!(pages, [page(&[("a", 2)]), page(&[("a", 1), ("b", 1)]), page(&[("b", 1), ("c", 1)])]);
     let asked = TopicRequest { name: Str::from("nope"), ..TopicRequest::default() };
     let response = client
-        .ask_latest(&DescribeTopicPartitionsRequest { topics: vec![asked], ..Default::default() })
+        .call_latest(&DescribeTopicPartitionsRequest { topics: vec![asked], ..Default::default() })
         .await;
     assert_eq!(name_of(response.topics[0].error_code), "UNKNOWN_TOPIC_OR_PARTITION");
 }
@@ -443,14 +443,14 @@ async fn the_cluster_its_directories_and_its_coordinators_are_described() {
     let mut client = broker.connect();
     client.create_topic("t", 4, &[]).await;
     for version in versions::<DescribeClusterRequest>() {
-        let response = client.ask(version, &DescribeClusterRequest::default()).await;
+        let response = client.call(version, &DescribeClusterRequest::default()).await;
         assert_eq!((response.brokers.len(), response.controller_id, response.cluster_id.len()), (1, 1, 22));
     }
     let controllers = DescribeClusterRequest { endpoint_type: 2, ..Default::default() };
-    assert_eq!(name_of(client.ask(1, &controllers).await.error_code), "MISMATCHED_ENDPOINT_TYPE");
+    assert_eq!(name_of(client.call(1, &controllers).await.error_code), "MISMATCHED_ENDPOINT_TYPE");
     for version in versions::<DescribeLogDirsRequest>() {
         let response =
-            client.ask(version, &DescribeLogDirsRequest { topics: None, ..Default::default() }).await;
+            client.call(version, &DescribeLogDirsRequest { topics: None, ..Default::default() }).await;
         let spread: Vec<usize> = response
             .results
             .iter()
@@ -466,7 +466,7 @@ async fn the_cluster_its_directories_and_its_coordinators_are_described() {
         };
         let request =
             FindCoordinatorRequest { key, coordinator_keys: keys, key_type: 1, ..Default::default() };
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let code = if version >= 4 { response.coordinators[1].error_code } else { response.error_code };
         assert_eq!(name_of(code), "NONE", "{version}");
     }
@@ -479,7 +479,7 @@ async fn names_that_would_leave_the_directory_are_refused() {
     for name in ["../x", "a/b", "a\0b", ".", "..", "", &"x".repeat(250)] {
         let mut request = metadata(&[name]);
         request.allow_auto_topic_creation = true;
-        let response = client.ask_latest(&request).await;
+        let response = client.call_latest(&request).await;
         assert_eq!(name_of(response.topics[0].error_code), "INVALID_TOPIC_EXCEPTION", "{name:?}");
     }
     let odd = format!("x.{}-delete", Uuid([1; 16]));
@@ -503,7 +503,7 @@ async fn retention_moves_the_log_start_and_a_delayed_delete_removes_the_folder()
     let topic = ListOffsetsTopic { name: Str::from("t"), partitions: vec![earliest], ..Default::default() };
     let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..Default::default() };
     eventually("retention has run", async || {
-        client.ask_latest(&request).await.topics[0].partitions[0].offset >= 10
+        client.call_latest(&request).await.topics[0].partitions[0].offset >= 10
     })
     .await;
     delete(&mut client, "t").await;

@@ -49,13 +49,13 @@ async fn every_version_of_produce_and_fetch_carries_the_same_records() {
     for version in ProduceRequest::VERSIONS {
         let mut request = produce_request("t", 0, 1, batch([&b"one"[..], b"two"]));
         request.topic_data[0].topic_id = id;
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let answer = &response.responses[0].partition_responses[0];
         assert_eq!((answer.error_code, answer.base_offset), (0, expected.len() as i64 * 2), "{version}");
         expected.push((answer.base_offset, answer.base_offset + 1));
     }
     for version in FetchRequest::VERSIONS {
-        let response = client.ask(version, &fetch("t", id, &[(0, 0)])).await;
+        let response = client.call(version, &fetch("t", id, &[(0, 0)])).await;
         let data = only(&response);
         assert_eq!(offsets(data), expected, "{version}");
         assert_eq!((data.high_watermark, data.last_stable_offset), (22, 22), "{version}");
@@ -74,7 +74,7 @@ async fn a_fetch_inside_a_batch_returns_the_whole_batch_even_beyond_the_limits()
     let mut request = fetch("t", id, &[(0, 3), (1, 0)]);
     (request.max_bytes, request.min_bytes) = (10, 10_000);
     request.topics[0].partitions[0].partition_max_bytes = 10;
-    let response = client.ask_latest(&request).await;
+    let response = client.call_latest(&request).await;
     let [first, second] = &response.responses[0].partitions[..] else { panic!("two partitions") };
     assert_eq!(offsets(first), [(2, 3)]);
     assert_eq!(offsets(second), [], "only the first partition is beyond the limit");
@@ -92,7 +92,7 @@ async fn a_limit_below_zero_is_an_error_where_there_are_records_to_limit() {
     partition.topics[0].partitions[0].partition_max_bytes = -1;
     for expected in ["NONE", "UNKNOWN_SERVER_ERROR"] {
         for request in [&whole, &partition] {
-            let response = client.ask_latest(request).await;
+            let response = client.call_latest(request).await;
             assert_eq!(name_of(only(&response).error_code), expected);
             assert_eq!(offsets(only(&response)), []);
         }
@@ -109,21 +109,21 @@ async fn errors_of_one_partition_leave_the_others_alone() {
     let cases =
         [(0, 0, "NONE"), (0, 1, "NONE"), (0, 2, "OFFSET_OUT_OF_RANGE"), (7, 0, "UNKNOWN_TOPIC_OR_PARTITION")];
     for (partition, offset, code) in cases {
-        let response = client.ask_latest(&fetch("t", id, &[(partition, offset)])).await;
+        let response = client.call_latest(&fetch("t", id, &[(partition, offset)])).await;
         assert_eq!(name_of(only(&response).error_code), code, "{partition} {offset}");
     }
-    let unknown = client.ask_latest(&fetch("t", Uuid([9; 16]), &[(0, 0)])).await;
+    let unknown = client.call_latest(&fetch("t", Uuid([9; 16]), &[(0, 0)])).await;
     assert_eq!(name_of(only(&unknown).error_code), "UNKNOWN_TOPIC_ID");
-    let unknown = client.ask(12, &fetch("nope", id, &[(0, 0)])).await;
+    let unknown = client.call(12, &fetch("nope", id, &[(0, 0)])).await;
     assert_eq!(name_of(only(&unknown).error_code), "UNKNOWN_TOPIC_OR_PARTITION");
     let mut fenced = fetch("t", id, &[(0, 0)]);
     for (epoch, code) in [(0, "NONE"), (5, "UNKNOWN_LEADER_EPOCH")] {
         fenced.topics[0].partitions[0].current_leader_epoch = epoch;
-        assert_eq!(name_of(only(&client.ask_latest(&fenced).await).error_code), code);
+        assert_eq!(name_of(only(&client.call_latest(&fenced).await).error_code), code);
     }
     let mut replica = fetch("t", id, &[(0, 0)]);
     replica.replica_state.replica_id = 2;
-    let response = client.ask_latest(&replica).await;
+    let response = client.call_latest(&replica).await;
     assert_eq!(name_of(only(&response).error_code), "NOT_LEADER_OR_FOLLOWER", "nobody forges a replica");
 }
 
@@ -168,7 +168,7 @@ async fn a_batch_that_does_not_fit_counts_for_min_bytes() {
     }
     let mut poll = fetch("t", id, &[(0, 0)]);
     (poll.max_wait_ms, poll.min_bytes) = (i32::MAX, 1 << 20);
-    assert_eq!(offsets(only(&client.ask_latest(&poll).await)), [(0, 0)]);
+    assert_eq!(offsets(only(&client.call_latest(&poll).await)), [(0, 0)]);
 }
 
 #[tokio::test]
@@ -178,7 +178,7 @@ async fn a_poll_ends_empty_when_its_time_is_over_or_the_broker_stops() {
     let id = client.create_topic("t", 1, &[]).await;
     let mut poll = fetch("t", id, &[(0, 0)]);
     poll.max_wait_ms = 20;
-    assert_eq!(offsets(only(&client.ask_latest(&poll).await)), []);
+    assert_eq!(offsets(only(&client.call_latest(&poll).await)), []);
     poll.max_wait_ms = 600_000;
     client.send(17, &poll).await;
     // The next answer shows that the poll has been taken in.
@@ -197,19 +197,19 @@ async fn a_session_answers_only_what_is_new() {
     let id = client.create_topic("t", 3, &[]).await;
     let mut full = fetch("t", id, &[(0, 0), (1, 0), (2, 0)]);
     full.session_epoch = 0;
-    let opened = client.ask_latest(&full).await;
+    let opened = client.call_latest(&full).await;
     assert_ne!(opened.session_id, 0);
     assert_eq!(opened.responses[0].partitions.len(), 3);
 
     client.produce("t", 1, batch([&b"x"[..]])).await;
     let mut incremental = FetchRequest { topics: Vec::new(), ..full.clone() };
     (incremental.session_id, incremental.session_epoch) = (opened.session_id, 1);
-    let news = client.ask_latest(&incremental).await;
+    let news = client.call_latest(&incremental).await;
     assert_eq!((only(&news).partition_index, offsets(only(&news))), (1, vec![(0, 0)]));
 
     incremental.topics = fetch("t", id, &[(1, 1)]).topics;
     incremental.session_epoch = 2;
-    assert!(client.ask_latest(&incremental).await.responses.is_empty());
+    assert!(client.call_latest(&incremental).await.responses.is_empty());
 
     incremental.topics.clear();
     incremental.session_epoch = 3;
@@ -217,11 +217,11 @@ async fn a_session_answers_only_what_is_new() {
     incremental.forgotten_topics_data = vec![forgotten];
     client.produce("t", 0, batch([&b"x"[..]])).await;
     client.produce("t", 2, batch([&b"x"[..]])).await;
-    assert_eq!(only(&client.ask_latest(&incremental).await).partition_index, 2);
+    assert_eq!(only(&client.call_latest(&incremental).await).partition_index, 2);
 
-    let wrong_epoch = client.ask_latest(&incremental).await;
+    let wrong_epoch = client.call_latest(&incremental).await;
     assert_eq!(name_of(wrong_epoch.error_code), "INVALID_FETCH_SESSION_EPOCH");
     incremental.session_id ^= 1;
-    let unknown = client.ask_latest(&incremental).await;
+    let unknown = client.call_latest(&incremental).await;
     assert_eq!(name_of(unknown.error_code), "FETCH_SESSION_ID_NOT_FOUND");
 }

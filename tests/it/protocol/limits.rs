@@ -15,7 +15,7 @@ async fn acks_other_than_all_one_and_none_are_refused() {
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     for acks in [5, 2, -2, i16::MAX] {
-        let answer = client.ask(12, &produce_request("t", 0, acks, batch([&b"x"[..]]))).await;
+        let answer = client.call(12, &produce_request("t", 0, acks, batch([&b"x"[..]]))).await;
         let code = answer.responses[0].partition_responses[0].error_code;
         assert_eq!(name_of(code), "INVALID_REQUIRED_ACKS", "acks={acks}");
     }
@@ -34,7 +34,7 @@ async fn names_that_collide_in_metrics_are_refused() {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        let answer = client.ask_latest(&request).await;
+        let answer = client.call_latest(&request).await;
         assert_eq!(name_of(answer.topics[0].error_code), "INVALID_TOPIC_EXCEPTION", "{name}");
     }
 }
@@ -57,7 +57,7 @@ async fn a_topic_named_like_a_deleted_one_lives_on() {
         let wanted = FetchPartition { partition_max_bytes: 1_000, ..FetchPartition::default() };
         let wanted = FetchTopic { topic_id: id, partitions: vec![wanted], ..FetchTopic::default() };
         let answer =
-            client.ask_latest(&FetchRequest { topics: vec![wanted], ..FetchRequest::default() }).await;
+            client.call_latest(&FetchRequest { topics: vec![wanted], ..FetchRequest::default() }).await;
         let found = &answer.responses[0].partitions[0];
         assert_eq!((name_of(found.error_code), found.high_watermark), ("NONE", 1), "{name}");
     }

@@ -67,10 +67,10 @@ async fn ask<R: Request>(connection: &Connection, version: i16, request: &R) -> 
 async fn java_clients_3_3_to_3_7_are_told_no_feature_whose_lowest_level_is_0() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
-    let old = client.ask(3, &greeting()).await;
+    let old = client.call(3, &greeting()).await;
     assert_eq!(supported(&old), [("metadata.version", 7)]);
     assert!(old.finalized_features.iter().all(|feature| feature.min_version_level > 0));
-    let new = client.ask(4, &greeting()).await;
+    let new = client.call(4, &greeting()).await;
     assert!(supported(&new).contains(&("group.version", 0)), "{new:?}");
     assert_eq!(old.finalized_features, new.finalized_features);
 }
@@ -99,14 +99,14 @@ async fn java_clients_up_to_3_8_are_told_how_the_quorum_is_though_voters_have_di
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     for version in 0..=2 {
-        let mut response = client.ask(version, &quorum_of("__cluster_metadata", 0)).await;
+        let mut response = client.call(version, &quorum_of("__cluster_metadata", 0)).await;
         let partition = response.topics.remove(0).partitions.remove(0);
         assert_eq!((partition.error_code, partition.leader_id), (0, 1), "{version}");
         let [voter] = &*partition.current_voters else { panic!("one voter: {partition:?}") };
         assert_eq!(voter.replica_id, 1, "{version}");
         assert_eq!(voter.replica_directory_id.is_zero(), version < 2, "{version}");
         for (topic, index) in [("__cluster_metadata", 1), ("t", 0)] {
-            let response = client.ask(version, &quorum_of(topic, index)).await;
+            let response = client.call(version, &quorum_of(topic, index)).await;
             let partition = &response.topics[0].partitions[0];
             assert_eq!((response.error_code, &*response.topics[0].topic_name), (0, topic), "{version}");
             assert_eq!(name_of(partition.error_code), "UNKNOWN_TOPIC_OR_PARTITION", "{version}");
@@ -140,7 +140,8 @@ async fn fetches_of_every_version_read_topics_that_pack_with_zstd() {
         let partition = FetchPartition { partition_max_bytes: 1 << 20, ..Default::default() };
         let topic =
             FetchTopic { topic: "t".into(), topic_id, partitions: vec![partition], ..Default::default() };
-        let response = client.ask(version, &FetchRequest { topics: vec![topic], ..Default::default() }).await;
+        let response =
+            client.call(version, &FetchRequest { topics: vec![topic], ..Default::default() }).await;
         let data = &response.responses[0].partitions[0];
         let Some(Records::Inline(bytes)) = &data.records else { panic!("no records field") };
         let first = batches(bytes).next().unwrap().unwrap();
@@ -160,7 +161,7 @@ async fn an_election_that_is_refused_names_each_partition_in_every_version() {
             topic_partitions: Some(vec![asked.clone()]),
             ..Default::default()
         };
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         assert_eq!(name_of(response.error_code), "INVALID_REQUEST", "{version}");
         let told = response.replica_election_results[0].partition_result.iter();
         let told: Vec<_> = told.map(|it| (it.partition_id, name_of(it.error_code))).collect();
@@ -174,6 +175,6 @@ async fn clients_that_want_to_authenticate_are_told_that_there_is_nothing_to() {
     let mut client = broker.connect();
     for version in 0..=1 {
         let request = SaslHandshakeRequest { mechanism: "PLAIN".into() };
-        assert_eq!(name_of(client.ask(version, &request).await.error_code), "ILLEGAL_SASL_STATE");
+        assert_eq!(name_of(client.call(version, &request).await.error_code), "ILLEGAL_SASL_STATE");
     }
 }

@@ -77,7 +77,7 @@ async fn requests_that_are_read_together_are_each_answered_as_if_alone() {
     // More than may wait for their answers; the fetch behind them finds them all.
     for value in 0..100 {
         client.send(12, &produce_request("t", 1, 0, batch([&[value][..]]))).await;
-        client.expect_no_answer();
+        client.expect_no_response();
     }
     let read = client.read_from("t", 1, 2).await;
     assert!(read.iter().map(|(_, value)| value[0]).eq(0..100), "{read:?}");
@@ -158,14 +158,14 @@ async fn requests_that_cannot_be_meant_are_refused_for_each_partition() {
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     let id = client.create_topic("t", 1, &[]).await;
-    let acks_5 = client.ask(12, &produce_request("t", 0, 5, batch([&b"x"[..]]))).await;
+    let acks_5 = client.call(12, &produce_request("t", 0, 5, batch([&b"x"[..]]))).await;
     assert_eq!(code(&acks_5.responses[0].partition_responses[0]), "INVALID_REQUIRED_ACKS");
     assert_eq!(code(&client.produce("t", 9, batch([&b"x"[..]])).await), "UNKNOWN_TOPIC_OR_PARTITION");
     assert_eq!(code(&client.produce("nope", 0, batch([&b"x"[..]])).await), "UNKNOWN_TOPIC_OR_PARTITION");
     let mut by_id = produce_request("", 0, -1, batch([&b"x"[..]]));
     for (topic_id, expected) in [(id, "NONE"), (Uuid([7; 16]), "UNKNOWN_TOPIC_ID")] {
         by_id.topic_data[0].topic_id = topic_id;
-        let response = client.ask(13, &by_id).await;
+        let response = client.call(13, &by_id).await;
         assert_eq!(code(&response.responses[0].partition_responses[0]), expected);
         assert_eq!(response.responses[0].topic_id, topic_id);
     }
@@ -173,7 +173,7 @@ async fn requests_that_cannot_be_meant_are_refused_for_each_partition() {
     zstd.append(now_ms(), None, Some(b"x"), []);
     let zstd = zstd.build().unwrap();
     for (version, expected) in [(6, "UNSUPPORTED_COMPRESSION_TYPE"), (7, "NONE")] {
-        let response = client.ask(version, &produce_request("t", 0, -1, zstd.clone())).await;
+        let response = client.call(version, &produce_request("t", 0, -1, zstd.clone())).await;
         assert_eq!(code(&response.responses[0].partition_responses[0]), expected);
     }
 }
@@ -197,7 +197,7 @@ async fn one_refused_partition_costs_the_others_nothing() {
         TopicProduceData { name: Str::from("t"), partition_data: data, ..TopicProduceData::default() };
     let request =
         ProduceRequest { acks: -1, timeout_ms: 1_000, topic_data: vec![topic], ..ProduceRequest::default() };
-    let response = client.ask(12, &request).await;
+    let response = client.call(12, &request).await;
     let answers = &response.responses[0].partition_responses;
     let codes: Vec<&str> = answers.iter().map(code).collect();
     assert!(matches!(codes[0], "INVALID_RECORD" | "CORRUPT_MESSAGE"));
@@ -212,7 +212,7 @@ async fn acks_0_is_not_answered_and_an_error_ends_the_connection() {
     let mut silent = broker.connect();
     let good = produce_request("t", 0, 0, batch([&b"x"[..]]));
     silent.send(12, &good).await;
-    silent.expect_no_answer();
+    silent.expect_no_response();
     silent.send(12, &produce_request("t", 0, 1, batch([&b"y"[..]]))).await;
     let response = silent.receive::<ProduceRequest>().await;
     assert_eq!(response.responses[0].partition_responses[0].base_offset, 1, "the silent one came first");
@@ -226,8 +226,8 @@ async fn an_idempotent_producer_is_answered_once_and_in_order() {
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
     let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
-    let given = client.ask(4, &request).await;
-    let again = client.ask(0, &request).await;
+    let given = client.call(4, &request).await;
+    let again = client.call(0, &request).await;
     assert_eq!((given.error_code, given.producer_epoch), (0, 0));
     assert_ne!(given.producer_id, again.producer_id);
     let producer = (given.producer_id, 0);
@@ -253,7 +253,7 @@ async fn an_idempotent_producer_is_answered_once_and_in_order() {
     let topic =
         TopicRequest { name: Str::from("t"), partition_indexes: vec![0, 1], ..TopicRequest::default() };
     let described =
-        client.ask_latest(&DescribeProducersRequest { topics: vec![topic], ..Default::default() }).await;
+        client.call_latest(&DescribeProducersRequest { topics: vec![topic], ..Default::default() }).await;
     let [first, unknown] = &described.topics[0].partitions[..] else { panic!("two partitions") };
     let active = &first.active_producers[0];
     assert_eq!((active.producer_id, active.producer_epoch, active.last_sequence), (producer.0, 1, 0));

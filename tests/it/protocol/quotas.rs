@@ -115,7 +115,7 @@ fn entry(parts: Parts<'_>, ops: &[(&str, f64)]) -> alter::EntryData {
 
 async fn set(client: &mut Client, parts: Parts<'_>, ops: &[(&str, f64)]) {
     let request = AlterClientQuotasRequest { entries: vec![entry(parts, ops)], ..Default::default() };
-    let response = client.ask_latest(&request).await;
+    let response = client.call_latest(&request).await;
     assert_eq!(name_of(response.entries[0].error_code), "NONE", "{:?}", response.entries[0].error_message);
 }
 
@@ -136,16 +136,16 @@ async fn a_producer_over_its_rate_is_told_how_long_it_is_held_back() {
     client.create_topic("t", 1, &[]).await;
     let value = vec![b'x'; 100_000];
     let request = produce_request("t", 0, -1, batch([&value[..]]));
-    assert_eq!(client.ask(12, &request).await.throttle_time_ms, 0);
+    assert_eq!(client.call(12, &request).await.throttle_time_ms, 0);
     set(&mut client, SELF, &[("producer_byte_rate", 10_000.0)]).await;
-    let first = client.ask(12, &request).await;
+    let first = client.call(12, &request).await;
     assert_eq!(first.responses[0].partition_responses[0].error_code, 0, "its records are taken all the same");
     // A little more than 100,000 bytes at 10,000 a second; ten seconds before it were free.
     assert!((1..100).contains(&first.throttle_time_ms), "{}", first.throttle_time_ms);
     fixture.is_held_for(&mut client, first.throttle_time_ms).await;
-    let second = client.ask(12, &request).await;
+    let second = client.call(12, &request).await;
     assert!((9_900..10_100).contains(&second.throttle_time_ms), "{}", second.throttle_time_ms);
-    assert_eq!(fixture.connect().ask(12, &MetadataRequest::default()).await.throttle_time_ms, 0);
+    assert_eq!(fixture.connect().call(12, &MetadataRequest::default()).await.throttle_time_ms, 0);
     fixture.is_held_for(&mut client, second.throttle_time_ms).await;
 }
 
@@ -158,7 +158,7 @@ async fn a_producer_that_wants_no_answers_is_held_back_as_well() {
     let value = vec![b'x'; 2_000];
     let request = produce_request("t", 0, 0, batch([&value[..]]));
     client.send(12, &request).await;
-    client.expect_no_answer();
+    client.expect_no_response();
     client.send(12, &MetadataRequest::default()).await;
     for _ in 0..100 {
         tokio::task::yield_now().await;
@@ -178,10 +178,10 @@ async fn a_consumer_gets_no_more_than_its_rate_allows() {
     for _ in 0..50 {
         assert_eq!(client.produce("t", 0, batch([&value[..]])).await.error_code, 0);
     }
-    let all = client.ask(12, &fetch("t", 1 << 20)).await;
+    let all = client.call(12, &fetch("t", 1 << 20)).await;
     assert!(fetched_bytes(&all) > 200_000);
     set(&mut client, SELF, &[("consumer_byte_rate", 5_000.0)]).await;
-    let some = client.ask(12, &fetch("t", 1 << 20)).await;
+    let some = client.call(12, &fetch("t", 1 << 20)).await;
     assert!(
         (40_000..=50_000).contains(&fetched_bytes(&some)),
         "what ten seconds allow: {}",
@@ -189,11 +189,11 @@ async fn a_consumer_gets_no_more_than_its_rate_allows() {
     );
     assert!((1..100).contains(&some.throttle_time_ms), "for what stands around the records");
     fixture.is_held_for(&mut client, some.throttle_time_ms).await;
-    let more = client.ask(12, &fetch("t", 1 << 20)).await;
+    let more = client.call(12, &fetch("t", 1 << 20)).await;
     assert!((9_900..10_100).contains(&more.throttle_time_ms), "{}", more.throttle_time_ms);
     let mut follower = fixture.connect();
     let request = FetchRequest { replica_id: 2, ..fetch("t", 1 << 20) };
-    assert_eq!(follower.ask(12, &request).await.throttle_time_ms, 0, "replication is no client");
+    assert_eq!(follower.call(12, &request).await.throttle_time_ms, 0, "replication is no client");
     fixture.is_held_for(&mut client, more.throttle_time_ms).await;
 }
 
@@ -203,8 +203,8 @@ async fn processor_time_is_limited_for_all_requests() {
     let mut client = fixture.connect();
     set(&mut client, &[("user", None)], &[("request_percentage", 1e-9)]).await;
     // What the quota was set with counts no more than the answer to it: both came before.
-    client.ask_latest(&MetadataRequest::default()).await;
-    let response = client.ask_latest(&MetadataRequest::default()).await;
+    client.call_latest(&MetadataRequest::default()).await;
+    let response = client.call_latest(&MetadataRequest::default()).await;
     assert_eq!(response.throttle_time_ms, 1_000, "one sample at most");
     fixture.is_held_for(&mut client, 1_000).await;
 }
@@ -239,7 +239,7 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
     ];
     for version in 0..=1 {
         for (filter, strict, expected) in &asked {
-            let response = client.ask(version, &describe(filter, *strict)).await;
+            let response = client.call(version, &describe(filter, *strict)).await;
             let found = response.entries.unwrap();
             let mut found: Vec<Vec<(String, Option<String>)>> = found.iter().map(parts_of).collect();
             let mut wanted: Vec<Vec<(String, Option<String>)>> = expected
@@ -262,7 +262,7 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
         (&[("user", any, None), ("ip", any, None)], "INVALID_REQUEST"),
     ];
     for (filter, code) in wrong {
-        let response = client.ask_latest(&describe(filter, false)).await;
+        let response = client.call_latest(&describe(filter, false)).await;
         assert_eq!((name_of(response.error_code), response.entries), (code, None), "{filter:?}");
     }
 
@@ -272,7 +272,7 @@ async fn quotas_are_described_by_what_they_are_for_and_are_there_after_a_restart
     let again = Fixture::on(fixture.folder).await;
     let value = vec![b'x'; 10_000];
     let request: ProduceRequest = produce_request("t", 0, -1, batch([&value[..]]));
-    let first = again.connect().ask(12, &request).await;
+    let first = again.connect().call(12, &request).await;
     assert!(first.throttle_time_ms > 80_000, "in force from the first answer: {}", first.throttle_time_ms);
 }
 
@@ -312,12 +312,12 @@ async fn topics_beyond_the_quota_are_put_off_or_their_client_is_held_back() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
     set(&mut client, SELF, &[("controller_mutation_rate", 1.0)]).await;
-    let answer = client.ask(7, &topics(&["a", "b"], 12)).await;
+    let answer = client.call(7, &topics(&["a", "b"], 12)).await;
     let codes: Vec<_> = answer.topics.iter().map(|topic| name_of(topic.error_code)).collect();
     assert_eq!(codes, ["NONE", "THROTTLING_QUOTA_EXCEEDED"], "eleven at once, and what began within them");
     assert_eq!(answer.throttle_time_ms, 1_000);
     fixture.is_held_for(&mut client, 1_000).await;
-    let answer = client.ask(5, &topics(&["b"], 3)).await;
+    let answer = client.call(5, &topics(&["b"], 3)).await;
     assert_eq!((name_of(answer.topics[0].error_code), answer.throttle_time_ms), ("NONE", 3_000));
     fixture.is_held_for(&mut client, 3_000).await;
 }
@@ -354,7 +354,7 @@ async fn configure(client: &mut Client, name: &str, value: &str) {
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = client.ask_latest(&request).await.responses.remove(0);
+    let answer = client.call_latest(&request).await.responses.remove(0);
     assert_eq!(name_of(answer.error_code), "NONE", "{:?}", answer.error_message);
 }
 

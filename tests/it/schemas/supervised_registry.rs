@@ -19,23 +19,25 @@ use nix::unistd::Pid;
 use serde_json::{Value, json};
 
 use crate::support::ports::closed_port;
-use crate::support::{KLAMM, Said, Serving, eventually, eventually_blocking, klamm, run, run_with_input};
+use crate::support::{
+    CommandOutput, KLAMM, Server, eventually, eventually_blocking, klamm, run, run_with_input,
+};
 
 const AUTHORIZER: &str = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 const VALIDATED: &str = "t:1,confluent.value.schema.validation=true";
 
 /// A broker with a registry, in a process group of its own. It is not ready yet.
-fn launch(mut program: Command, dir: &Path, arguments: &[&str]) -> Serving {
+fn launch(mut program: Command, dir: &Path, arguments: &[&str]) -> Server {
     program.args(["serve", "--registry", "127.0.0.1:0", "-d"]).arg(dir).args(arguments);
-    Serving::launch(program.env("KLAMM_LOG", "info").process_group(0))
+    Server::launch(program.env("KLAMM_LOG", "info").process_group(0))
 }
 
-fn ready(broker: Serving) -> Serving {
+fn ready(broker: Server) -> Server {
     broker.registry_url();
     broker
 }
 
-pub fn with_registry(dir: &Path, arguments: &[&str]) -> Serving {
+pub fn with_registry(dir: &Path, arguments: &[&str]) -> Server {
     ready(launch(klamm(), dir, &[&["--listen", "127.0.0.1:0"], arguments].concat()))
 }
 
@@ -43,7 +45,7 @@ fn all_pids() -> impl Iterator<Item = i32> {
     fs::read_dir("/proc").unwrap().filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok())
 }
 
-pub fn child_of(broker: &Serving) -> Pid {
+pub fn child_of(broker: &Server) -> Pid {
     let is_child = |pid: &i32| {
         let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         status.contains(&format!("\nPPid:\t{}\n", broker.pid()))
@@ -53,7 +55,7 @@ pub fn child_of(broker: &Serving) -> Pid {
     Pid::from_raw(children[0])
 }
 
-fn restart_child(broker: &Serving) {
+fn restart_child(broker: &Server) {
     let child = child_of(broker);
     kill(child, Signal::SIGKILL).unwrap();
     let line = broker.wait_for_log("restarting the schema registry");
@@ -62,7 +64,7 @@ fn restart_child(broker: &Serving) {
 }
 
 /// The broker's exit code and log, once the child, which writes to the same log, has exited too.
-fn wait_for_both(mut broker: Serving) -> (Option<i32>, String) {
+fn wait_for_both(mut broker: Server) -> (Option<i32>, String) {
     let code = broker.wait().code;
     let log = broker.log_path().canonicalize().unwrap();
     let writes_to_log = |pid| fs::read_link(format!("/proc/{pid}/fd/2")).is_ok_and(|file| file == log);
@@ -71,11 +73,11 @@ fn wait_for_both(mut broker: Serving) -> (Option<i32>, String) {
 }
 
 /// Produces a record that names schema `id` to the topic `t`.
-fn produce(broker: &Serving, id: u8) -> Said {
+fn produce(broker: &Server, id: u8) -> CommandOutput {
     run_with_input(klamm().args(["produce", "t", "-b", broker.address()]), [0, 0, 0, 0, id, 0, b'\n'])
 }
 
-pub fn client_of(broker: &Serving) -> Client {
+pub fn client_of(broker: &Server) -> Client {
     Client::of(broker.registry_url())
 }
 
@@ -144,7 +146,7 @@ fn settings<'a>(settings: &[&'a str]) -> Vec<&'a str> {
 }
 
 fn on_directory(dir: &Path, arguments: &[&str]) {
-    run(klamm().args(arguments).arg("-d").arg(dir)).well();
+    run(klamm().args(arguments).arg("-d").arg(dir)).succeeded();
 }
 
 fn password_file(password: &str) -> tempfile::NamedTempFile {
@@ -179,13 +181,13 @@ async fn records_are_validated_without_the_child() {
     let broker = with_registry(dir.path(), &["--topic", VALIDATED]);
     assert_eq!(client_of(&broker).register("t-value", "int").await, (200, json!(1)));
     kill(child_of(&broker), Signal::SIGSTOP).unwrap();
-    produce(&broker, 1).well();
+    produce(&broker, 1).succeeded();
     assert!(produce(&broker, 2).failed(1).contains("which subject t-value does not have"));
     // A child that does not respond cannot prevent a clean shutdown.
     broker.signal(Signal::SIGTERM);
     assert_eq!(wait_for_both(broker).0, Some(0));
     assert!(dir.path().join(CLEAN_SHUTDOWN_FILE).exists());
-    produce(&with_registry(dir.path(), &[]), 1).well();
+    produce(&with_registry(dir.path(), &[]), 1).succeeded();
 }
 
 #[test]

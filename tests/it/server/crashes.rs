@@ -15,7 +15,7 @@ use nix::sys::signal::Signal;
 use tokio::net::UnixStream;
 
 use crate::support::in_process::{Client, TestBroker, batch, idempotent, name_of, produce_request};
-use crate::support::{KLAMM, Serving, klamm, run};
+use crate::support::{KLAMM, Server, klamm, run};
 
 fn serve_command(mut program: Command, dir: &Path, extra: &[&str]) -> Command {
     program.args(["serve", "-d"]).arg(dir).args(extra).env_remove("KLAMM_BOOTSTRAP").env("KLAMM_LOG", "warn");
@@ -26,20 +26,16 @@ fn socket_of(dir: &Path) -> PathBuf {
     dir.with_extension("socket")
 }
 
-fn serve(dir: &Path) -> Serving {
+fn serve(dir: &Path) -> Server {
     serve_by(klamm(), dir)
 }
 
-fn serve_by(program: Command, dir: &Path) -> Serving {
-    Serving::of(&mut serve_command(
-        program,
-        dir,
-        &["--listen", &format!("unix:{}", socket_of(dir).display())],
-    ))
+fn serve_by(program: Command, dir: &Path) -> Server {
+    Server::of(&mut serve_command(program, dir, &["--listen", &format!("unix:{}", socket_of(dir).display())]))
 }
 
 /// With SIGHUP as `env` sets it up (`--default-signal=HUP`, `--ignore-signal=HUP`).
-fn serve_with_hangup(dir: &Path, hangup: &str) -> Serving {
+fn serve_with_hangup(dir: &Path, hangup: &str) -> Server {
     let mut program = Command::new("env");
     program.args([hangup, KLAMM]);
     serve_by(program, dir)
@@ -104,7 +100,7 @@ async fn what_was_acknowledged_is_there_after_kill_9_in_order_and_once() {
     client.create_topic("plain", 1, &[("segment.bytes", "1048576")]).await;
     client.create_topic("once", 1, &[("segment.bytes", "1048576")]).await;
     let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
-    let producer = client.ask(4, &request).await.producer_id;
+    let producer = client.call(4, &request).await.producer_id;
     let (mut plain, mut once) = (Sent::default(), Sent::default());
     for round in 0..5 {
         let (to_plain, to_once) = (connect(&dir).await, connect(&dir).await);
@@ -229,7 +225,7 @@ async fn signals_repeated_while_it_stops_change_nothing_and_a_kill_is_recovered_
 
     let recovered = |said: &str| said.lines().filter(|line| line.contains("recovered after")).count();
     let log_until = |end: Signal| {
-        Serving::at(&dir, &["--listen", &format!("unix:{}", socket_of(&dir).display())]).stop_with(end).err
+        Server::at(&dir, &["--listen", &format!("unix:{}", socket_of(&dir).display())]).stop_with(end).err
     };
     let said = log_until(Signal::SIGKILL);
     assert_eq!(recovered(&said), 0, "{said}");
@@ -278,7 +274,7 @@ fn a_start_that_cannot_be_says_what_is_in_the_way() {
 fn a_tls_hello_on_a_plain_port_costs_one_log_line() {
     let folder = tempfile::tempdir().unwrap();
     let server =
-        Serving::of(&mut serve_command(klamm(), &folder.path().join("data"), &["--listen", "127.0.0.1:0"]));
+        Server::of(&mut serve_command(klamm(), &folder.path().join("data"), &["--listen", "127.0.0.1:0"]));
     let mut stream = TcpStream::connect(server.address()).unwrap();
     stream.write_all(&[0x16, 0x03, 0x01, 0x02, 0x00, 0x01, 0x00, 0x01, 0xfc, 0x03, 0x03]).unwrap();
     assert!(!matches!(stream.read(&mut [0]), Ok(1..)));

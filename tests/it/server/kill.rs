@@ -16,7 +16,7 @@ use klamm_types::{TopicName, TopicPartition};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::simulation::history::{Op, Outcome, anomalies};
-use crate::support::Serving;
+use crate::support::Server;
 use crate::support::ports::free_port;
 use crate::support::random::Random;
 
@@ -24,8 +24,8 @@ const TOPIC: &str = "steady";
 const PARTITIONS: i32 = 3;
 const KILLS: usize = 8;
 
-fn serve(dir: &Path, port: u16) -> Serving {
-    Serving::at(dir, &["--listen", &format!("127.0.0.1:{port}")])
+fn serve(dir: &Path, port: u16) -> Server {
+    Server::at(dir, &["--listen", &format!("127.0.0.1:{port}")])
 }
 
 /// Sends numbered records to each partition in turn and keeps the book on them.

@@ -4,14 +4,14 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
 const PROVIDERS: &str = "org.apache.kafka.common.config.provider";
 
 /// `serve --environment` with a SASL listener `OUT_SIDE`. In variables and files, `@` stands for its folder.
 struct Container {
-    server: Serving,
+    server: Server,
     folder: TempDir,
 }
 
@@ -29,7 +29,7 @@ impl Container {
             ("KAFKA_SASL_ENABLED_MECHANISMS", "PLAIN"),
         ];
         let variables = usual.iter().chain(variables).map(|(name, value)| (name, placed(value)));
-        let server = Serving::launch(klamm().args(["serve", "--environment"]).envs(variables));
+        let server = Server::launch(klamm().args(["serve", "--environment"]).envs(variables));
         server.becomes_ready();
         Self { server, folder }
     }
@@ -45,7 +45,7 @@ impl Container {
         command
     }
 
-    fn as_ida(&self, password: &str, arguments: &[&str]) -> Said {
+    fn as_ida(&self, password: &str, arguments: &[&str]) -> CommandOutput {
         run(self.command(arguments).args(["-Xsasl.username=ida", &format!("-Xsasl.password={password}")]))
     }
 
@@ -75,7 +75,7 @@ fn a_jaas_file_serves_brokers_and_commands_unless_a_setting_overrides_it() {
     let broker = Container::start(&[("jaas.conf", &all)], &[JAAS_FILE]);
     assert!(broker.admits("own") && !broker.admits("global"));
     let mut command = broker.command(&["topics", "list"]);
-    run(command.env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf")).well();
+    run(command.env("KAFKA_OPTS", "-Djava.security.auth.login.config=jaas.conf")).succeeded();
     run(command.args(["-Xsasl.username=ida", "-Xsasl.password=wrong"])).failed(1);
     let login = format!("{PLAIN} user_ida=set;");
     let broker = Container::start(&[("jaas.conf", &all)], &[JAAS_FILE, (LOGIN, &login)]);
@@ -101,12 +101,12 @@ fn cve_2024_31141_providers_resolve_local_settings_but_no_value_of_a_request() {
         [("KAFKA_CONFIG_PROVIDERS", "dir"), ("KAFKA_CONFIG_PROVIDERS_DIR_CLASS", &class), (LOGIN, &login)];
     let broker =
         Container::start(&[("word", "sesame"), ("words", "ida=sesame"), ("client", &client)], &variables);
-    run(&mut broker.command(&["topics", "list", "-F", "client"])).well();
+    run(&mut broker.command(&["topics", "list", "-F", "client"])).succeeded();
 
     let reference = format!("${{dir:{}:word}}", broker.folder.path().display());
     let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);
-    set(&format!("sasl.kerberos.service.name={reference}")).well();
-    let shown = broker.as_ida("sesame", &["configs", "get", "broker:1"]).well();
+    set(&format!("sasl.kerberos.service.name={reference}")).succeeded();
+    let shown = broker.as_ida("sesame", &["configs", "get", "broker:1"]).succeeded();
     assert!(shown.contains(&reference) && !shown.contains("sesame"), "{shown}");
     assert!(!set(&format!("log.retention.ms={reference}")).err.contains("sesame"));
     set("config.providers=file").failed(1);
@@ -150,8 +150,8 @@ fn a_reference_without_its_provider_does_not_become_a_password() {
 fn keys_of_unused_mechanisms_can_be_set_at_run_time_but_none_that_would_be_ignored() {
     let broker = Container::start(&[], &[(LOGIN, &format!("{PLAIN} user_ida=sesame;"))]);
     let set = |setting: &str| broker.as_ida("sesame", &["configs", "set", "broker:1", setting]);
-    set("sasl.kerberos.min.time.before.relogin=1000").well();
-    set("listener.name.out_side.gssapi.sasl.login.refresh.buffer.seconds=10").well();
+    set("sasl.kerberos.min.time.before.relogin=1000").succeeded();
+    set("listener.name.out_side.gssapi.sasl.login.refresh.buffer.seconds=10").succeeded();
     for setting in [
         "sasl.enabled.mechanisms=SCRAM-SHA-512",
         "listener.name.out_side.plain.sasl.jaas.config=x required;",

@@ -8,16 +8,16 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 /// What the scrape configuration adds to each series.
 const OF_SCRAPES: &[&str] =
     &["namespace", "strimzi_io_cluster", "strimzi_io_name", "kubernetes_pod_name", "pod", "container", "job"];
 
 /// A broker, and where its metrics are: as any other program finds them.
-fn watched(arguments: &[&str]) -> (Serving, String) {
-    let broker = Serving::start(&[&["--metrics", "127.0.0.1:0"], arguments].concat());
-    let described = broker.ask(&["configs", "get", "broker:1", "klamm.metrics.listener", "--json"]).json();
+fn watched(arguments: &[&str]) -> (Server, String) {
+    let broker = Server::start(&[&["--metrics", "127.0.0.1:0"], arguments].concat());
+    let described = broker.run(&["configs", "get", "broker:1", "klamm.metrics.listener", "--json"]).json();
     let address = described[0]["value"].as_str().unwrap().to_owned();
     assert!(!address.ends_with(":0"), "{address}");
     (broker, address)
@@ -70,8 +70,8 @@ fn every_series_that_dashboards_ask_for_is_on_the_page() {
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
     fs::write(&lines, "one\ntwo\nthree\n").unwrap();
-    broker.ask(&["produce", "orders", lines.to_str().unwrap()]).well();
-    broker.ask(&["consume", "orders", "-g", "readers", "-e", "-c", "2"]).well();
+    broker.run(&["produce", "orders", lines.to_str().unwrap()]).succeeded();
+    broker.run(&["consume", "orders", "-g", "readers", "-e", "-c", "2"]).succeeded();
     let page = page(&address);
     let table = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/dashboards.tsv");
     let table = fs::read_to_string(table).unwrap();
@@ -115,10 +115,10 @@ fn a_deleted_topic_leaves_the_page_and_the_sum_stays() {
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
     fs::write(&lines, "one\ntwo\n").unwrap();
-    broker.ask(&["produce", "gone", lines.to_str().unwrap()]).well();
+    broker.run(&["produce", "gone", lines.to_str().unwrap()]).succeeded();
     let sum = "kafka_server_brokertopicmetrics_messagesin_total";
     let before = value(&page(&address), sum);
-    broker.ask(&["topics", "delete", "gone", "--execute"]).well();
+    broker.run(&["topics", "delete", "gone", "--execute"]).succeeded();
     let page = page(&address);
     assert!(!page.contains("\"gone\""), "{page}");
     assert_eq!(value(&page, sum), before);
@@ -131,7 +131,9 @@ fn sums_never_shrink_while_topics_are_deleted() {
     let lines = dir.path().join("lines");
     fs::write(&lines, "one\ntwo\n").unwrap();
     let topics: Vec<String> = (0..8).map(|number| format!("t{number}")).collect();
-    topics.iter().for_each(|topic| drop(broker.ask(&["produce", topic, lines.to_str().unwrap()]).well()));
+    topics
+        .iter()
+        .for_each(|topic| drop(broker.run(&["produce", topic, lines.to_str().unwrap()]).succeeded()));
     let (is_over, sum) = (AtomicBool::new(false), "kafka_server_brokertopicmetrics_messagesin_total");
     std::thread::scope(|scope| {
         let watching = scope.spawn(|| {
@@ -141,10 +143,10 @@ fn sums_never_shrink_while_topics_are_deleted() {
             }
             sums
         });
-        let delete = |topic: &String| broker.ask(&["topics", "delete", topic, "--execute"]);
-        let deleted: Vec<Said> = topics.iter().map(delete).collect();
+        let delete = |topic: &String| broker.run(&["topics", "delete", topic, "--execute"]);
+        let deleted: Vec<CommandOutput> = topics.iter().map(delete).collect();
         is_over.store(true, Ordering::Relaxed);
-        deleted.into_iter().for_each(|said| drop(said.well()));
+        deleted.into_iter().for_each(|said| drop(said.succeeded()));
         let sums = watching.join().unwrap();
         assert!(sums.len() > 1 && sums.iter().all(|sum| *sum == sums[0]), "{sums:?}");
     });
@@ -159,9 +161,9 @@ fn a_group_is_as_late_as_the_oldest_record_that_it_has_not_read() {
     let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis();
     let text = [3, 2, 1].map(|hours| format!("{} value\n", now_ms - hours * HOUR_MS)).concat();
     fs::write(&lines, text).unwrap();
-    broker.ask(&["produce", "orders", lines.to_str().unwrap(), "-f", "%T %v\\n"]).well();
+    broker.run(&["produce", "orders", lines.to_str().unwrap(), "-f", "%T %v\\n"]).succeeded();
     for count in ["1", "2", "3"] {
-        broker.ask(&["consume", "orders", "-g", count, "-e", "-c", count]).well();
+        broker.run(&["consume", "orders", "-g", count, "-e", "-c", count]).succeeded();
     }
     // The second page has it from the first.
     for _ in 0..2 {
@@ -202,7 +204,7 @@ fn supervisors_learn_whether_the_broker_serves() {
 fn clients_that_never_ask_cost_the_broker_nothing() {
     let (broker, address) = watched(&[]);
     let idle: Vec<TcpStream> = (0..200).map(|_| TcpStream::connect(&address).unwrap()).collect();
-    broker.ask(&["topics", "create", "t"]).well();
+    broker.run(&["topics", "create", "t"]).succeeded();
     drop(idle);
     assert!(page(&address).contains("topic=\"t\""));
 }
@@ -210,10 +212,10 @@ fn clients_that_never_ask_cost_the_broker_nothing() {
 #[test]
 fn a_record_that_is_archived_without_its_dead_letter_is_counted() {
     let (broker, address) = watched(&["--topic", "jobs:1", "--topic", "dlq.jobs:1"]);
-    broker.ask(&["configs", "set", "group:g", "errors.deadletterqueue.topic.name=dlq.jobs"]).well();
+    broker.run(&["configs", "set", "group:g", "errors.deadletterqueue.topic.name=dlq.jobs"]).succeeded();
     let jobs = broker.dir().join("lines");
     fs::write(&jobs, "exit 0\nexit 2\n").unwrap();
-    broker.ask(&["produce", "jobs", jobs.to_str().unwrap()]).well();
+    broker.run(&["produce", "jobs", jobs.to_str().unwrap()]).succeeded();
     run(klamm().args(["work", "jobs", "-g", "g", "-e", "-b", broker.address(), "--", "sh"]));
     let dropped = || value(&get(&address, "/metrics/broker").1, "klamm_dead_letters_dropped_total");
     assert_eq!((0..1_000).find_map(|_| dropped().filter(|count| *count > 0.0)), Some(1.0));

@@ -15,7 +15,7 @@ use crate::cluster::kafka_metadata::{append_batch, remove_guards};
 use crate::storage::adoption::{LOG, copy_of, deleted_besides, hasty, records};
 use crate::support::in_process::{TestBroker, name_of};
 use crate::support::ports::free_port;
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
 const TOPIC: i8 = 2;
 const BROKERS: i8 = 4;
@@ -86,7 +86,7 @@ async fn what_kafka_kept_by_the_settings_of_all_brokers_is_kept() {
 
 /// Serves with these arguments while `act` runs with the broker's address; returns the log lines.
 fn said_while(arguments: &[&str], act: impl FnOnce(&str)) -> String {
-    let mut server = Serving::of(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(arguments));
+    let mut server = Server::of(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(arguments));
     act(server.address());
     server.stop_with(Signal::SIGKILL).err
 }
@@ -104,12 +104,12 @@ fn a_setting_that_cannot_be_read_is_named_once_and_can_be_set_anew() {
         };
         // Each of these gives all topics their settings anew.
         for bytes in ["message.max.bytes=7000000", "message.max.bytes=8000000"] {
-            configs("set", &["broker", bytes]).well();
+            configs("set", &["broker", bytes]).succeeded();
         }
-        configs("set", &["topic:codec-zstd", "max.message.bytes=5000"]).well();
-        let shown = configs("get", &["topic:codec-zstd", "retention.ms"]).well();
+        configs("set", &["topic:codec-zstd", "max.message.bytes=5000"]).succeeded();
+        let shown = configs("get", &["topic:codec-zstd", "retention.ms"]).succeeded();
         assert!(shown.contains("P1000D"), "{shown}");
-        configs("set", &["topic:codec-zstd", "retention.ms=5000000"]).well();
+        configs("set", &["topic:codec-zstd", "retention.ms=5000000"]).succeeded();
     });
     let about = |word: &str| said.lines().filter(|line| line.contains(word)).collect::<Vec<_>>();
     let [line] = about("P1000D")[..] else { panic!("not one line: {said}") };
@@ -129,11 +129,13 @@ fn a_file_in_the_code_page_of_its_writer_is_served() {
     let data = folder.path().join("data");
     let arguments = ["--config", file.to_str().unwrap(), "-d", data.to_str().unwrap()];
     said_while(&arguments, |address| {
-        let get = |key: &str| run(klamm().args(["configs", "get", "broker:1", key, "-b", address])).well();
+        let get =
+            |key: &str| run(klamm().args(["configs", "get", "broker:1", key, "-b", address])).succeeded();
         assert!(get("num.partitions").contains(" 6 "), "{}", get("num.partitions"));
         let topic = ["topics", "create", "t", "-b", address];
-        run(klamm().args(topic)).well();
-        let shown = run(klamm().args(["configs", "get", "topic:t", "retention.ms", "-b", address])).well();
+        run(klamm().args(topic)).succeeded();
+        let shown =
+            run(klamm().args(["configs", "get", "topic:t", "retention.ms", "-b", address])).succeeded();
         assert!(shown.contains("600000"), "{shown}");
     });
 }
@@ -143,7 +145,7 @@ fn waits_for(arguments: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let mut command = klamm();
     command.args(["serve", "--listen", "127.0.0.1:0", "-d"]).arg(folder.path()).args(arguments);
-    Serving::launch(&mut command).wait_for_log("waiting for the quorum")
+    Server::launch(&mut command).wait_for_log("waiting for the quorum")
 }
 
 #[test]
@@ -174,7 +176,7 @@ async fn changes_of_brokers_are_judged_as_kafka_judges_them() {
     client.create_topic("t", 1, &[]).await;
     let mut codes = async |resources: Vec<AlterConfigsResource>| -> Vec<&'static str> {
         let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
-        let answer = client.ask_latest(&request).await;
+        let answer = client.call_latest(&request).await;
         answer.responses.iter().map(|response| name_of(response.error_code)).collect()
     };
     for rate in ["leader.replication.throttled.rate", "follower.replication.throttled.rate"] {
@@ -189,6 +191,6 @@ async fn changes_of_brokers_are_judged_as_kafka_judges_them() {
         set(TOPIC, "t", "max.message.bytes", "6"),
     ];
     assert_eq!(codes(twice).await, ["INVALID_REQUEST", "NONE", "INVALID_REQUEST"]);
-    let configs = run(klamm().args(["configs", "get", "topic:t", "-d"]).arg(broker.dir())).well();
+    let configs = run(klamm().args(["configs", "get", "topic:t", "-d"]).arg(broker.dir())).succeeded();
     assert!(!configs.contains("retention.ms"), "nothing of either: {configs}");
 }

@@ -1,7 +1,7 @@
 //! `klamm serve --topic` and `--durable`: what is there when the ready line comes.
 
 use crate::support::nodes::Nodes;
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
 /// What a broker that does not start says.
 fn refused(arguments: &[&str], code: i32) -> String {
@@ -11,8 +11,8 @@ fn refused(arguments: &[&str], code: i32) -> String {
     run(&mut command).failed(code)
 }
 
-fn partitions(serving: &Serving, topic: &str) -> u64 {
-    let told = serving.ask(&["topics", "describe", topic, "--json"]).json();
+fn partitions(serving: &Server, topic: &str) -> u64 {
+    let told = serving.run(&["topics", "describe", topic, "--json"]).json();
     told[0]["partitions"].as_array().map_or(0, |all| all.len() as u64)
 }
 
@@ -20,10 +20,10 @@ fn partitions(serving: &Serving, topic: &str) -> u64 {
 fn topics_of_the_start_are_there_at_the_ready_line_with_their_settings() {
     let asked =
         ["--topic", "orders:3:1,cleanup.policy=compact,delete,retention.ms=60000", "--topic", "returns"];
-    let serving = Serving::start(&asked);
+    let serving = Server::start(&asked);
     assert_eq!(partitions(&serving, "orders"), 3);
     assert_eq!(partitions(&serving, "returns"), 1);
-    let settings = serving.ask(&["configs", "get", "topic:orders"]).well();
+    let settings = serving.run(&["configs", "get", "topic:orders"]).succeeded();
     assert!(settings.contains("compact,delete") && settings.contains("60000"), "{settings}");
 }
 
@@ -31,8 +31,8 @@ fn topics_of_the_start_are_there_at_the_ready_line_with_their_settings() {
 fn a_topic_that_exists_stays_as_it_is() {
     let dir = tempfile::tempdir().unwrap();
     let make = ["topics", "create", "orders", "-p", "2", "-d", dir.path().to_str().unwrap()];
-    run(klamm().args(make)).well();
-    let serving = Serving::on(dir, &["--topic", "orders:5"]);
+    run(klamm().args(make)).succeeded();
+    let serving = Server::on(dir, &["--topic", "orders:5"]);
     assert_eq!(partitions(&serving, "orders"), 2);
 }
 
@@ -55,8 +55,8 @@ fn a_topic_that_cannot_be_ends_the_start_with_its_reason() {
 
 #[test]
 fn durable_holds_for_every_topic_that_does_not_say_otherwise() {
-    let serving = Serving::start(&["--durable", "--topic", "safe", "--topic", "fast,flush.messages=1000"]);
-    let flush = |topic: &str| serving.ask(&["configs", "get", topic, "flush.messages", "--json"]).json();
+    let serving = Server::start(&["--durable", "--topic", "safe", "--topic", "fast,flush.messages=1000"]);
+    let flush = |topic: &str| serving.run(&["configs", "get", topic, "flush.messages", "--json"]).json();
     assert_eq!(flush("topic:safe")[0]["value"], "1");
     assert_eq!(flush("topic:fast")[0]["value"], "1000");
 }

@@ -147,7 +147,7 @@ async fn acls_are_in_force_from_the_first_answer_and_stay_in_the_directory() {
         let (ours, theirs) = UnixStream::pair().unwrap();
         broker.attach_as(theirs, principal);
         let all = MetadataRequest { topics: None, ..Default::default() };
-        Client::over(ours).ask(12, &all).await.topics
+        Client::over(ours).call(12, &all).await.topics
     };
     let seen = topics(Principal::user("anna")).await;
     assert!(!seen.is_empty() && seen.iter().all(|it| it.name.as_ref().unwrap().starts_with("codec-")));

@@ -35,7 +35,7 @@ fn lies_in_second(broker: &TestBroker) -> (i32, i32) {
 async fn fetch_code(client: &mut Client, partition: i32) -> &'static str {
     let asked = FetchPartition { partition, partition_max_bytes: 1_000, ..FetchPartition::default() };
     let topic = FetchTopic { topic: Str::from("t"), partitions: vec![asked], ..FetchTopic::default() };
-    let response = client.ask(12, &FetchRequest { topics: vec![topic], ..FetchRequest::default() }).await;
+    let response = client.call(12, &FetchRequest { topics: vec![topic], ..FetchRequest::default() }).await;
     name_of(response.responses[0].partitions[0].error_code)
 }
 
@@ -59,12 +59,12 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
     assert_eq!(client.produce("t", well, batch([&b"y"[..]])).await.base_offset, 1);
     assert_eq!(fetch_code(&mut client, well).await, "NONE");
 
-    let metadata = client.ask_latest(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await;
+    let metadata = client.call_latest(&MetadataRequest { topics: None, ..MetadataRequest::default() }).await;
     let asked = DescribeTopicPartitionsRequest {
         response_partition_limit: 10,
         ..DescribeTopicPartitionsRequest::default()
     };
-    let described = client.ask_latest(&asked).await;
+    let described = client.call_latest(&asked).await;
     for (partition, told) in [(sick, ("LEADER_NOT_AVAILABLE", -1, vec![1])), (well, ("NONE", 1, vec![]))] {
         let it = metadata.topics[0].partitions.iter().find(|it| it.partition_index == partition).unwrap();
         assert_eq!((name_of(it.error_code), it.leader_id, it.offline_replicas.clone()), told);
@@ -74,7 +74,7 @@ async fn kafka_10778_a_failed_write_takes_the_directory_offline_and_the_other_se
 
     let asked = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
     let codes: Vec<&str> =
-        client.ask_latest(&asked).await.results.iter().map(|dir| name_of(dir.error_code)).collect();
+        client.call_latest(&asked).await.results.iter().map(|dir| name_of(dir.error_code)).collect();
     assert_eq!(codes, ["NONE", "KAFKA_STORAGE_ERROR"]);
     assert!(broker.try_stop().await.is_err(), "a directory that failed is not left clean");
     assert!(broker.dir_at(0).join(".kafka_cleanshutdown").exists());
@@ -105,7 +105,7 @@ async fn eligible(client: &mut Client) -> Vec<(i32, Vec<i32>, Vec<i32>)> {
         response_partition_limit: 10,
         ..DescribeTopicPartitionsRequest::default()
     };
-    let described = client.ask_latest(&asked).await;
+    let described = client.call_latest(&asked).await;
     let partitions = described.topics[0].partitions.iter();
     partitions
         .map(|it| {
@@ -165,7 +165,7 @@ async fn a_full_disk_takes_no_records_keeps_those_it_has_and_lets_topics_be_dele
     assert!(why.contains("the disk is full") && why.contains("delete topics"), "{why}");
     let topic = DeleteTopicState { name: Some(Str::from("full")), ..DeleteTopicState::default() };
     let request = DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
     assert_eq!(client.read_all("other", 0).await, [(0, b"kept".to_vec())]);
     disk.set_space(space(500));
     assert_eq!(client.produce("other", 0, batch([&b"more"[..]])).await.base_offset, 1);

@@ -153,9 +153,9 @@ fn active_segment(folder: &Path) -> i64 {
 async fn the_recovery_points_of_followers_move_with_their_leaders() {
     let nodes = Nodes::start_with(&["--set", "log.flush.offset.checkpoint.interval.ms=50"]);
     let config = ["--config", "segment.bytes=1048576", "--config", "compression.type=uncompressed"];
-    nodes.done(&[&["topics", "create", "t", "-p", "1", "-r", "3"], &config[..]].concat(), "");
+    nodes.output_of(&[&["topics", "create", "t", "-p", "1", "-r", "3"], &config[..]].concat(), "");
     let lines: String = (0..6_000).map(|number| format!("{number:01000}\n")).collect();
-    nodes.done(&["produce", "t"], &lines);
+    nodes.output_of(&["produce", "t"], &lines);
     for index in 0..3 {
         eventually("what was closed is below the recovery point", || async {
             let closed = active_segment(&nodes.dir(index).join("t-0"));
@@ -182,7 +182,7 @@ async fn records_deleted_from_many_partitions_cost_one_checkpoint() {
     }
     let syncs = || broker.disk.stats().of(FileKind::Other).syncs.load(Ordering::Relaxed);
     let before = syncs();
-    let response = client.ask_latest(&delete_records("t", 0..30, 1)).await;
+    let response = client.call_latest(&delete_records("t", 0..30, 1)).await;
     assert!(response.topics[0].partitions.iter().all(|it| (it.error_code, it.low_watermark) == (0, 1)));
     assert_eq!(syncs() - before, 1);
 }
@@ -190,9 +190,9 @@ async fn records_deleted_from_many_partitions_cost_one_checkpoint() {
 #[tokio::test]
 async fn deleted_records_stay_deleted_on_every_replica_after_kill_9() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3"], "");
+    nodes.output_of(&["topics", "create", "t", "-p", "1", "-r", "3"], "");
     let lines: String = (0..100).map(|number| format!("{number}\n")).collect();
-    nodes.done(&["produce", "t"], &lines);
+    nodes.output_of(&["produce", "t"], &lines);
     let partitions = nodes.all_in_sync("t", 3).await;
     let leader = nodes.place(partitions[0].leader_id);
     let response = nodes.client(leader).await.call(&delete_records("t", 0..1, 40)).await.unwrap();
@@ -204,7 +204,7 @@ async fn deleted_records_stay_deleted_on_every_replica_after_kill_9() {
         assert_eq!(start, Some(40), "node {}", nodes.nodes[index].id);
     }
     nodes.start_all();
-    let printed = nodes.done(&["consume", "t", "-e"], "");
+    let printed = nodes.output_of(&["consume", "t", "-e"], "");
     assert_eq!(printed.lines().next(), Some("40"));
     assert_eq!(printed.lines().count(), 60);
 }

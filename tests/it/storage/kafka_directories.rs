@@ -12,12 +12,12 @@ use klamm_protocol::messages::user_scram_credential_record::UserScramCredentialR
 
 use crate::cluster::kafka_metadata::{append_batch, image_of, values};
 use crate::storage::adoption::{LOG, copy_of, records, refused, start, state_of};
-use crate::support::{Said, klamm, run};
+use crate::support::{CommandOutput, klamm, run};
 
 const FORMATTED_WITH: &str = "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint";
 
 /// Runs a command on a directory.
-fn on(directory: &Path, arguments: &[&str]) -> Said {
+fn on(directory: &Path, arguments: &[&str]) -> CommandOutput {
     run(klamm().args(arguments).arg("-d").arg(directory))
 }
 
@@ -53,7 +53,7 @@ async fn tiered_topics_are_refused_before_a_byte_is_touched_until_tiering_is_off
     let off = off.map(|(name, value)| setting("tiered", name, value));
     append_batch(&copy.path().join(LOG), records(&off));
     start(&[copy.path()]).await.unwrap().shutdown().await.unwrap();
-    assert_eq!(on(copy.path(), &["consume", "plain", "-e"]).well(), "v0\nv1\nv2\n");
+    assert_eq!(on(copy.path(), &["consume", "plain", "-e"]).succeeded(), "v0\nv1\nv2\n");
 }
 
 #[tokio::test]
@@ -99,7 +99,7 @@ fn who_reads_a_tiered_topic_hears_that_records_are_in_remote_storage() {
 fn verify_finds_no_damage_in_tiered_partitions_and_repairs_none() {
     let copy = copy_of("tiered");
     let verify = |arguments: &[&str]| run(klamm().arg("verify").args(arguments).arg(copy.path()));
-    let said = verify(&[]).well();
+    let said = verify(&[]).succeeded();
     assert!(said.contains("the records before offset 30 are in remote storage; it was not read"), "{said}");
     // Kafka deletes remote segments whose epochs, or whose start, the directory has forgotten.
     let kept = ["log-start-offset-checkpoint", "tiered-0/leader-epoch-checkpoint"];
@@ -135,7 +135,7 @@ async fn users_that_a_directory_was_formatted_with_are_there_from_its_first_star
         fs::create_dir(directory.path().join("__cluster_metadata-0")).unwrap();
         fs::write(directory.path().join(file), &formatted).unwrap();
         start(&[directory.path()]).await.unwrap().shutdown().await.unwrap();
-        assert_eq!(on(directory.path(), &["users", "list"]).well(), "u\n", "{file}");
+        assert_eq!(on(directory.path(), &["users", "list"]).succeeded(), "u\n", "{file}");
     }
 }
 

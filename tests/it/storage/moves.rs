@@ -18,7 +18,7 @@ use klamm_protocol::messages::describe_topic_partitions_request::DescribeTopicPa
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
 use crate::support::in_process::{Client, TestBroker, batch, idempotent, name_of};
-use crate::support::{Deadline, Serving, eventually};
+use crate::support::{Deadline, Server, eventually};
 
 const RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
 
@@ -40,13 +40,13 @@ pub async fn move_to(client: &mut Client, topic: &str, partition: i32, path: &Pa
         ..AlterReplicaLogDir::default()
     };
     let request = AlterReplicaLogDirsRequest { dirs: vec![dir], ..AlterReplicaLogDirsRequest::default() };
-    name_of(client.ask_latest(&request).await.results[0].partitions[0].error_code)
+    name_of(client.call_latest(&request).await.results[0].partitions[0].error_code)
 }
 
 /// Directory, lag and whether it is a future replica, of each log of `t-0`.
 async fn replicas(client: &mut Client) -> Vec<(PathBuf, i64, bool)> {
     let asked = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
-    let described = client.ask_latest(&asked).await;
+    let described = client.call_latest(&asked).await;
     let mut found = Vec::new();
     for dir in &described.results {
         for topic in &dir.topics {
@@ -101,7 +101,7 @@ async fn a_partition_moves_while_it_is_written_and_keeps_all_that_is_known_of_it
     };
     let request =
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() };
-    assert_eq!(client.ask_latest(&request).await.topics[0].partitions[0].low_watermark, 1_000);
+    assert_eq!(client.call_latest(&request).await.topics[0].partitions[0].low_watermark, 1_000);
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
     let mut writer = broker.connect();
     tokio::join!(produce(&mut writer, 2_500..2_700), arrived(&mut client, &there));
@@ -117,7 +117,7 @@ async fn a_partition_moves_while_it_is_written_and_keeps_all_that_is_known_of_it
 
     broker.restart().await;
     let mut client = broker.connect();
-    let described = client.ask_latest(&DescribeTopicPartitionsRequest::default()).await;
+    let described = client.call_latest(&DescribeTopicPartitionsRequest::default()).await;
     assert!(described.topics.is_empty() || described.topics[0].partitions[0].offline_replicas.is_empty());
     assert!(folders(&here, "-delete").is_empty() || !here.join("t-0").exists());
     assert!(there.join("t-0").exists());
@@ -192,7 +192,7 @@ async fn kafkas_tool_finds_no_reassignment_and_may_keep_the_replicas_it_finds() 
     let broker = TestBroker::start().await;
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]).await;
-    let listed = client.ask_latest(&ListPartitionReassignmentsRequest::default()).await;
+    let listed = client.call_latest(&ListPartitionReassignmentsRequest::default()).await;
     assert_eq!((listed.error_code, listed.topics.len()), (0, 0));
     let mut outcomes = Vec::new();
     for (index, replicas) in [(0, Some(vec![1])), (0, Some(vec![2])), (0, None), (7, Some(vec![1]))] {
@@ -207,7 +207,7 @@ async fn kafkas_tool_finds_no_reassignment_and_may_keep_the_replicas_it_finds() 
             topics: vec![topic],
             ..AlterPartitionReassignmentsRequest::default()
         };
-        let answer = client.ask_latest(&request).await;
+        let answer = client.call_latest(&request).await;
         outcomes.push(name_of(answer.responses[0].partitions[0].error_code));
     }
     assert_eq!(
@@ -290,9 +290,9 @@ async fn a_kill_between_the_two_renames_leaves_the_partition_where_the_metadata_
     assert_eq!(client.read_all("t", 0).await, numbered(0..20));
 }
 
-fn serve(dirs: &[PathBuf; 2], socket: &Path) -> Serving {
+fn serve(dirs: &[PathBuf; 2], socket: &Path) -> Server {
     let listen = format!("unix:{}", socket.display());
-    Serving::at(&dirs[0], &["-d", dirs[1].to_str().unwrap(), "--listen", &listen])
+    Server::at(&dirs[0], &["-d", dirs[1].to_str().unwrap(), "--listen", &listen])
 }
 
 /// KLAMM_MOVE_KILLS makes it longer.
@@ -348,7 +348,7 @@ async fn a_deleted_topics_move_leaves_nothing_behind() {
         topics: vec![state],
         ..Default::default()
     };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
     assert_eq!((folders(&there, "-future").len(), folders(&there, "-delete").len()), (0, 1));
     broker.restart().await;
     assert!(broker.dir_at(0).join(".lock").exists());

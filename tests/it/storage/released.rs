@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use crate::support::nodes::Nodes;
 use crate::support::ports::closed_port;
-use crate::support::{Serving, klamm, run, run_with_input};
+use crate::support::{Server, klamm, run, run_with_input};
 
 const KEEP_EVERYTHING: [&str; 4] =
     ["--set", "log.retention.ms=-1", "--set", "offsets.retention.minutes=30000000"];
@@ -37,7 +37,7 @@ fn take(folder: &TempDir, name: &str) -> TempDir {
 fn read(dir: &Path, arguments: &[&str]) -> String {
     let said = run(klamm().args(arguments).arg("-d").arg(dir));
     assert_eq!(said.err, "", "{arguments:?}");
-    said.well()
+    said.succeeded()
 }
 
 /// Every record and setting that was acknowledged is there.
@@ -80,8 +80,8 @@ fn what_an_earlier_version_left_stopped_or_killed_is_opened_whole() {
         let folder = released("2991e4f.tar.zst", &[name]);
         let dir = tempfile::tempdir().unwrap();
         fs::rename(folder.path().join(name), dir.path()).unwrap();
-        let serving = Serving::on(dir, &["--set", "log.retention.ms=-1"]);
-        is_whole(name, |arguments| serving.ask(arguments).well());
+        let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
+        is_whole(name, |arguments| serving.run(arguments).succeeded());
     }
 }
 
@@ -102,7 +102,7 @@ fn serves_as_a_cluster(folder: &TempDir) {
         fs::rename(folder.path().join(format!("n{id}")), nodes.dir(place)).unwrap();
     }
     nodes.start_all();
-    is_whole("n1 to n3", |arguments| nodes.done(arguments, ""));
+    is_whole("n1 to n3", |arguments| nodes.output_of(arguments, ""));
 }
 
 #[test]
@@ -111,8 +111,8 @@ fn a_node_of_the_first_release_opens_whole_stopped_or_killed() {
     for name in ["stopped", "killed"] {
         let dir = take(&folder, name);
         has_the_records(name, |arguments| read(dir.path(), arguments));
-        let serving = Serving::on(dir, &["--set", "log.retention.ms=-1"]);
-        is_whole(name, |arguments| serving.ask(arguments).well());
+        let serving = Server::on(dir, &["--set", "log.retention.ms=-1"]);
+        is_whole(name, |arguments| serving.run(arguments).succeeded());
     }
 }
 
@@ -162,13 +162,13 @@ fn has_the_ids_and_guids(registry: &str) {
 fn the_schemas_of_the_second_release_keep_their_ids_versions_and_guids() {
     let folder = released("22ff160.tar.zst", &["parts"]);
     let registry = closed_port();
-    let serving = Serving::on(
+    let serving = Server::on(
         take(&folder, "parts"),
         &["--set", "log.retention.ms=-1", "--set", "super.users=User:ANONYMOUS", "--registry", &registry],
     );
     has_the_ids_and_guids(&registry);
     let registry = format!("http://{registry}");
-    let decoded = |topic| serving.ask(&["consume", topic, "-e", "--schemas", &registry]).json();
+    let decoded = |topic| serving.run(&["consume", topic, "-e", "--schemas", &registry]).json();
     assert_eq!(decoded("s"), [json!({"n": 5}), json!({"n": 6, "t": "ß"})]);
     assert_eq!(decoded("p"), [json!({"n": 7, "t": ["a", "b"]})]);
     let versions = run(klamm().args(["schemas", "list", "--json", "--schemas", &registry])).json();
@@ -191,8 +191,8 @@ fn the_node_of_the_second_release_opens_whole() {
         "sasl.enabled.mechanisms=SCRAM-SHA-512",
     ];
     let settings = settings.into_iter().flat_map(|setting| ["--set", setting]);
-    let serving = Serving::configured(dir, &settings.collect::<Vec<_>>());
-    has_the_parts(|arguments| serving.ask(arguments).well());
+    let serving = Server::configured(dir, &settings.collect::<Vec<_>>());
+    has_the_parts(|arguments| serving.run(arguments).succeeded());
 
     let user = [
         "security.protocol=SASL_PLAINTEXT",
@@ -201,7 +201,7 @@ fn the_node_of_the_second_release_opens_whole() {
         "sasl.password=pw of ünal",
     ];
     let user = user.into_iter().flat_map(|setting| ["-X", setting]);
-    assert_eq!(run(klamm().args(["topics", "list", "-b", &login]).args(user)).well(), "ledger\n");
+    assert_eq!(run(klamm().args(["topics", "list", "-b", &login]).args(user)).succeeded(), "ledger\n");
     let jobs = run(klamm().args([
         "work",
         "jobs",
@@ -215,33 +215,38 @@ fn the_node_of_the_second_release_opens_whole() {
         "--",
         "cat",
     ]));
-    assert_eq!(jobs.well(), lines(13..=30));
+    assert_eq!(jobs.succeeded(), lines(13..=30));
 }
 
 /// A node of the third release.
-fn serve_copy(folder: &TempDir, name: &str) -> Serving {
-    Serving::on(take(folder, &format!("copies/{name}")), &KEEP_EVERYTHING)
+fn serve_copy(folder: &TempDir, name: &str) -> Server {
+    Server::on(take(folder, &format!("copies/{name}")), &KEEP_EVERYTHING)
 }
 
 /// The third release's source, with one record that its copies lack.
-fn source_that_went_on(folder: &TempDir) -> Serving {
+fn source_that_went_on(folder: &TempDir) -> Server {
     let source = serve_copy(folder, "source");
-    run_with_input(klamm().args(["produce", "ledger", "-b", source.address()]), "51\n").well();
+    run_with_input(klamm().args(["produce", "ledger", "-b", source.address()]), "51\n").succeeded();
     source
 }
 
 #[track_caller]
-fn assert_is_copy(copy: &Serving, source: &Serving) {
+fn assert_is_copy(copy: &Server, source: &Server) {
     for (topic, count) in [("events", 500), ("ledger", 51), ("notes", 1)] {
-        let records = |broker: &Serving| -> BTreeSet<String> {
+        let records = |broker: &Server| -> BTreeSet<String> {
             let format = "%p %o %T %k %s\\n";
-            broker.ask(&["consume", topic, "-e", "-f", format]).well().lines().map(str::to_owned).collect()
+            broker
+                .run(&["consume", topic, "-e", "-f", format])
+                .succeeded()
+                .lines()
+                .map(str::to_owned)
+                .collect()
         };
         let copied = records(copy);
         assert_eq!(copied.len(), count, "{topic}");
         assert_eq!(copied, records(source), "{topic}");
     }
-    assert_eq!(copy.ask(&["groups", "lag", "billing", "--json"]).json()[0]["current"], 20);
+    assert_eq!(copy.run(&["groups", "lag", "billing", "--json"]).json()[0]["current"], 20);
 }
 
 #[test]
@@ -249,11 +254,11 @@ fn the_backup_of_the_third_release_continues_and_restores() {
     let folder = released("1b70e7c9.tar.zst", &["copies"]);
     let source = source_that_went_on(&folder);
     let backup = folder.path().join("copies/backup");
-    let continued = source.ask(&["backup", backup.to_str().unwrap()]);
+    let continued = source.run(&["backup", backup.to_str().unwrap()]);
     assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
     assert_eq!(read(&backup, &["consume", "old.1.notes", "-e"]), "first\n");
-    let target = Serving::start(&KEEP_EVERYTHING);
-    target.ask(&["restore", backup.to_str().unwrap(), "--execute"]).well();
+    let target = Server::start(&KEEP_EVERYTHING);
+    target.run(&["restore", backup.to_str().unwrap(), "--execute"]).succeeded();
     assert_is_copy(&target, &source);
 }
 
@@ -262,10 +267,10 @@ fn the_mirror_of_the_third_release_continues_and_is_promoted() {
     let folder = released("1b70e7c9.tar.zst", &["copies"]);
     let source = source_that_went_on(&folder);
     let standby = serve_copy(&folder, "standby");
-    let continued = standby.ask(&["mirror", "run", "--once", "--from", source.address()]);
+    let continued = standby.run(&["mirror", "run", "--once", "--from", source.address()]);
     assert!(continued.code == Some(0) && continued.err.contains("copied 1 record "), "{continued:?}");
-    standby.ask(&["mirror", "promote", "--execute", "--from", source.address()]).well();
+    standby.run(&["mirror", "promote", "--execute", "--from", source.address()]).succeeded();
     assert_is_copy(&standby, &source);
-    run_with_input(klamm().args(["produce", "ledger", "-b", standby.address()]), "52\n").well();
-    assert_eq!(standby.ask(&["consume", "ledger", "-e"]).well(), lines(1..=52));
+    run_with_input(klamm().args(["produce", "ledger", "-b", standby.address()]), "52\n").succeeded();
+    assert_eq!(standby.run(&["consume", "ledger", "-e"]).succeeded(), lines(1..=52));
 }

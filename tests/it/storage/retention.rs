@@ -50,7 +50,7 @@ async fn delete_before(client: &mut Client, topic: &str, offset: i64) -> (&'stat
     };
     let request =
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() };
-    let answer = client.ask_latest(&request).await;
+    let answer = client.call_latest(&request).await;
     let partition = &answer.topics[0].partitions[0];
     (name_of(partition.error_code), partition.low_watermark)
 }
@@ -87,7 +87,7 @@ async fn time_takes_even_the_active_segment_and_its_files_wait_under_another_nam
         resources: vec![resource],
         ..IncrementalAlterConfigsRequest::default()
     };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
     until(&broker, |broker| files(broker, ".log") == [12].into()).await;
     assert_eq!(client.fetch_code("t", 0, 11).await, "OFFSET_OUT_OF_RANGE");
     let gone: BTreeSet<i64> = [0, 10].into();

@@ -155,7 +155,7 @@ impl Client {
             FetchPartition { partition, fetch_offset, partition_max_bytes: 1, ..FetchPartition::default() };
         let topic = FetchTopic { topic: Str::from(topic), partitions: vec![asked], ..FetchTopic::default() };
         let request = FetchRequest { topics: vec![topic], ..FetchRequest::default() };
-        name_of(self.ask(12, &request).await.responses[0].partitions[0].error_code)
+        name_of(self.call(12, &request).await.responses[0].partitions[0].error_code)
     }
 
     /// As [`Client::read_all`], from an offset on.
@@ -172,7 +172,7 @@ impl Client {
             let topic =
                 FetchTopic { topic: Str::from(topic), partitions: vec![asked], ..FetchTopic::default() };
             let request = FetchRequest { min_bytes: 0, topics: vec![topic], ..FetchRequest::default() };
-            let response = self.ask(12, &request).await;
+            let response = self.call(12, &request).await;
             let data = &response.responses[0].partitions[0];
             assert_eq!(data.error_code, 0, "{}", name_of(data.error_code));
             let Some(Records::Inline(bytes)) = &data.records else { panic!("no records field") };
@@ -214,7 +214,7 @@ impl Client {
     }
 
     /// The request sent last will have no answer.
-    pub fn expect_no_answer(&mut self) {
+    pub fn expect_no_response(&mut self) {
         self.sent.pop();
     }
 
@@ -239,14 +239,14 @@ impl Client {
     }
 
     /// Asks and waits for the answer.
-    pub async fn ask<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
+    pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> R::Response {
         self.send(version, request).await;
         self.receive::<R>().await
     }
 
     /// Asks in the highest version.
-    pub async fn ask_latest<R: Request>(&mut self, request: &R) -> R::Response {
-        self.ask(R::KEY.api().highest, request).await
+    pub async fn call_latest<R: Request>(&mut self, request: &R) -> R::Response {
+        self.call(R::KEY.api().highest, request).await
     }
 
     /// Whether the broker has closed the connection without another answer.
@@ -269,14 +269,14 @@ impl Client {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        let response = self.ask_latest(&request).await;
+        let response = self.call_latest(&request).await;
         assert_eq!(response.topics[0].error_code, 0, "{:?}", response.topics[0].error_message);
         response.topics[0].topic_id
     }
 
     /// Produces one batch and returns what its partition answered.
     pub async fn produce(&mut self, topic: &str, partition: i32, batch: Bytes) -> PartitionProduceResponse {
-        let response = self.ask(12, &produce_request(topic, partition, -1, batch)).await;
+        let response = self.call(12, &produce_request(topic, partition, -1, batch)).await;
         response.responses[0].partition_responses[0].clone()
     }
 }

@@ -12,7 +12,7 @@ mod server;
 mod wait;
 
 pub use process::{
-    KLAMM, NO_CLIENT_TIMEOUTS, Process, Said, klamm, raw_output, run, run_with_input, send_signal,
+    CommandOutput, KLAMM, NO_CLIENT_TIMEOUTS, Process, klamm, raw_output, run, run_with_input, send_signal,
 };
-pub use server::Serving;
+pub use server::Server;
 pub use wait::{Deadline, PATIENCE, eventually, eventually_blocking};

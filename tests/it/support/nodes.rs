@@ -19,7 +19,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::support::ports::free_port;
-use crate::support::{Said, Serving, eventually, klamm, run_with_input};
+use crate::support::{CommandOutput, Server, eventually, klamm, run_with_input};
 
 pub const METADATA_TOPIC: &str = "__cluster_metadata";
 
@@ -28,7 +28,7 @@ pub struct Node {
     pub id: i32,
     pub client: u16,
     arguments: Vec<String>,
-    process: Option<Serving>,
+    process: Option<Server>,
     /// The stderr of its processes that have ended.
     earlier_log: String,
 }
@@ -136,7 +136,7 @@ impl Nodes {
         voters.map(|(n, port)| format!("{}@127.0.0.1:{port}", n + 1)).collect::<Vec<_>>().join(",")
     }
 
-    fn spawn(&self, index: usize) -> Serving {
+    fn spawn(&self, index: usize) -> Server {
         let node = &self.nodes[index];
         let mut command = klamm();
         command.arg("serve").args(&node.arguments);
@@ -146,7 +146,7 @@ impl Nodes {
                 .args(["--listen", &format!("127.0.0.1:{}", node.client), "-d"])
                 .arg(self.dir(index));
         }
-        Serving::launch(&mut command)
+        Server::launch(&mut command)
     }
 
     pub fn dir(&self, index: usize) -> PathBuf {
@@ -192,18 +192,18 @@ impl Nodes {
     }
 
     /// SIGTERM, and how it ended.
-    pub fn stop(&mut self, index: usize) -> Said {
+    pub fn stop(&mut self, index: usize) -> CommandOutput {
         self.signal(index, Signal::SIGTERM);
         self.nodes[index].wait()
     }
 
     /// Starts one that must fail, and waits for that. The result has its whole log.
     #[track_caller]
-    pub fn fails(&mut self, index: usize) -> Said {
+    pub fn fails(&mut self, index: usize) -> CommandOutput {
         self.launch_one(index);
         let output = self.nodes[index].wait();
         assert!(output.code.is_some_and(|code| code != 0), "{output:?}");
-        Said { err: self.log(index), ..output }
+        CommandOutput { err: self.log(index), ..output }
     }
 
     /// A connection to this broker.
@@ -218,12 +218,12 @@ impl Nodes {
     }
 
     /// A command with these brokers; what it reads, and what came of it.
-    pub fn klamm(&self, arguments: &[&str], input: &str) -> Said {
+    pub fn klamm(&self, arguments: &[&str], input: &str) -> CommandOutput {
         run_with_input(klamm().args(arguments).args(["-b", &self.bootstrap()]), input)
     }
 
     /// As [`Nodes::klamm`], where all goes well: what it printed.
-    pub fn done(&self, arguments: &[&str], input: &str) -> String {
+    pub fn output_of(&self, arguments: &[&str], input: &str) -> String {
         let output = self.klamm(arguments, input);
         assert_eq!(output.code, Some(0), "{arguments:?}: {}", output.err);
         output.out
@@ -312,7 +312,7 @@ impl Node {
         assert!(line.starts_with(&format!("ready node={} ", self.id)), "{line:?}");
     }
 
-    fn wait(&mut self) -> Said {
+    fn wait(&mut self) -> CommandOutput {
         let output = self.process.take().unwrap().wait();
         self.earlier_log += &output.err;
         output

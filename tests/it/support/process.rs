@@ -37,17 +37,17 @@ pub fn klamm() -> Command {
 
 /// How a command ended, and what it printed.
 #[derive(Debug)]
-pub struct Said {
+pub struct CommandOutput {
     pub code: Option<i32>,
     pub signal: Option<i32>,
     pub out: String,
     pub err: String,
 }
 
-impl Said {
+impl CommandOutput {
     /// Asserts exit code 0, and returns stdout.
     #[track_caller]
-    pub fn well(&self) -> String {
+    pub fn succeeded(&self) -> String {
         assert_eq!(self.code, Some(0), "{self:?}");
         self.out.clone()
     }
@@ -55,7 +55,7 @@ impl Said {
     /// Asserts exit code 0, and returns the JSON value of each line of stdout.
     #[track_caller]
     pub fn json(&self) -> Vec<Value> {
-        self.well().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        self.succeeded().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
     /// Asserts this exit code, and returns stderr.
@@ -66,19 +66,19 @@ impl Said {
     }
 }
 
-impl From<Output> for Said {
+impl From<Output> for CommandOutput {
     fn from(Output { status, stdout, stderr }: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).unwrap();
         Self { code: status.code(), signal: status.signal(), out: text(stdout), err: text(stderr) }
     }
 }
 
-pub fn run(command: &mut Command) -> Said {
+pub fn run(command: &mut Command) -> CommandOutput {
     command.output().unwrap().into()
 }
 
 /// Runs a command with `input` in a pipe on its stdin.
-pub fn run_with_input(command: &mut Command, input: impl AsRef<[u8]>) -> Said {
+pub fn run_with_input(command: &mut Command, input: impl AsRef<[u8]>) -> CommandOutput {
     raw_output(command, input.as_ref()).into()
 }
 
@@ -202,19 +202,19 @@ impl Process {
     }
 
     /// Closes its input and waits for it.
-    pub fn finish(&mut self) -> Said {
+    pub fn finish(&mut self) -> CommandOutput {
         drop(self.child.stdin.take());
         self.wait()
     }
 
     /// Sends a signal, then closes its input and waits for it.
-    pub fn stop_with(&mut self, signal: Signal) -> Said {
+    pub fn stop_with(&mut self, signal: Signal) -> CommandOutput {
         self.signal(signal);
         self.finish()
     }
 
     /// Waits for it with its input open, and returns the rest of stdout and all of stderr. A process that hangs is killed.
-    pub fn wait(&mut self) -> Said {
+    pub fn wait(&mut self) -> CommandOutput {
         let deadline = Deadline::new("the end of the process");
         let mut out = Vec::new();
         loop {
@@ -240,7 +240,7 @@ impl Process {
         let status = self.child.wait().unwrap();
         drop(input);
         let out = String::from_utf8_lossy(&out).into_owned();
-        Said { code: status.code(), signal: status.signal(), out, err: self.log() }
+        CommandOutput { code: status.code(), signal: status.signal(), out, err: self.log() }
     }
 }
 

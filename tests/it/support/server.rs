@@ -8,10 +8,10 @@ use std::sync::OnceLock;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use super::process::{Process, Said, klamm, run};
+use super::process::{CommandOutput, Process, klamm, run};
 
 /// A [`Process`] that prints a ready line.
-pub struct Serving {
+pub struct Server {
     // Before `dir`, so that it is killed before its directory is removed.
     process: Process,
     dir: Option<TempDir>,
@@ -19,7 +19,7 @@ pub struct Serving {
     registry_url: OnceLock<String>,
 }
 
-impl Serving {
+impl Server {
     /// A broker that is ready, on a new directory and a free port.
     #[track_caller]
     pub fn start(arguments: &[&str]) -> Self {
@@ -93,12 +93,12 @@ impl Serving {
     }
 
     /// Runs a command against the broker.
-    pub fn ask(&self, arguments: &[&str]) -> Said {
+    pub fn run(&self, arguments: &[&str]) -> CommandOutput {
         run(klamm().args(arguments).args(["-b", self.address()]))
     }
 
     /// Runs a command on the directory, beside the broker.
-    pub fn read(&self, arguments: &[&str]) -> Said {
+    pub fn read(&self, arguments: &[&str]) -> CommandOutput {
         run(klamm().args(arguments).arg("-d").arg(self.dir()))
     }
 
@@ -106,12 +106,12 @@ impl Serving {
     #[track_caller]
     pub fn stop(mut self) -> String {
         let output = self.stop_with(Signal::SIGTERM);
-        output.well();
+        output.succeeded();
         output.err
     }
 }
 
-impl Deref for Serving {
+impl Deref for Server {
     type Target = Process;
 
     fn deref(&self) -> &Process {
@@ -119,7 +119,7 @@ impl Deref for Serving {
     }
 }
 
-impl DerefMut for Serving {
+impl DerefMut for Server {
     fn deref_mut(&mut self) -> &mut Process {
         &mut self.process
     }

@@ -45,13 +45,13 @@ async fn a_stopped_cluster_of_kafkas_is_taken_over_by_all_of_its_nodes() {
     let mut nodes = stopped_cluster_of_kafkas();
     nodes.start_all();
     nodes.all_in_sync("replicated", 3).await;
-    assert_eq!(nodes.done(&["consume", "replicated", "-e"], "").lines().count(), 30);
-    nodes.done(&["produce", "replicated"], "one\ntwo\nthree\n");
-    assert_eq!(nodes.done(&["consume", "replicated", "-e"], "").lines().count(), 33);
+    assert_eq!(nodes.output_of(&["consume", "replicated", "-e"], "").lines().count(), 30);
+    nodes.output_of(&["produce", "replicated"], "one\ntwo\nthree\n");
+    assert_eq!(nodes.output_of(&["consume", "replicated", "-e"], "").lines().count(), 33);
     let quorum = nodes.describe(0).await;
     assert!(quorum.leader_epoch > 1 && quorum.current_voters.len() == 3);
     for index in 0..3 {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
         let state = fs::read_to_string(nodes.dir(index).join("__cluster_metadata-0/quorum-state")).unwrap();
         assert!(state.contains("\"currentVoters\""), "the voters stay configured ones: {state}");
     }

@@ -176,7 +176,7 @@ async fn a_second_process_with_a_brokers_id_shuts_the_first_one_out() {
     nodes.start_one(second);
     nodes.signal(first, Signal::SIGCONT);
     nodes.until_logged(first, "another process has registered as broker 4").await;
-    nodes.stop(first).well();
+    nodes.stop(first).succeeded();
     assert_eq!(
         nodes.create(second, "everywhere", 1, 4).await,
         0,

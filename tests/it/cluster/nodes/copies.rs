@@ -24,12 +24,12 @@ fn flip_bit_in(nodes: &Nodes, value: &[u8]) {
 async fn a_copy_whose_last_batch_is_damaged_fetches_it_again_at_its_start() {
     let mut nodes = Nodes::start();
     assert_eq!(nodes.create(0, "kept", 1, 3).await, 0);
-    nodes.done(&["produce", "kept"], "the only record\n");
-    nodes.stop(1).well();
+    nodes.output_of(&["produce", "kept"], "the only record\n");
+    nodes.stop(1).succeeded();
     flip_bit_in(&nodes, b"the only record");
     nodes.start_all();
     nodes.all_in_sync("kept", 3).await;
-    let compared = objects(&nodes.done(&["verify", "kept", "--json"], ""));
+    let compared = objects(&nodes.output_of(&["verify", "kept", "--json"], ""));
     assert_eq!((&compared[0]["to"], &compared[0]["copies"]), (&1.into(), &3.into()), "{compared:?}");
     assert!(nodes.log(1).contains("CRC-32C mismatch"));
 }
@@ -39,18 +39,18 @@ async fn copies_are_compared_over_the_wire_and_one_that_a_disk_has_changed_is_na
     let mut nodes = Nodes::start();
     assert_eq!(nodes.create(0, "kept", 1, 3).await, 0);
     let lines: String = (0..5_000).map(|number| format!("line {number}\n")).collect();
-    nodes.done(&["produce", "kept", "--timestamp", "-10m", "--audit", "counts"], &lines);
-    nodes.done(&["consume", "kept", "-e", "--audit", "counts", "--audit-as", "reader"], "");
-    let audited = objects(&nodes.done(&["audit", "counts", "--json"], ""));
+    nodes.output_of(&["produce", "kept", "--timestamp", "-10m", "--audit", "counts"], &lines);
+    nodes.output_of(&["consume", "kept", "-e", "--audit", "counts", "--audit-as", "reader"], "");
+    let audited = objects(&nodes.output_of(&["audit", "counts", "--json"], ""));
     assert!(audited.iter().all(|row| row["verdict"] == "same"), "{audited:?}");
     assert_eq!(audited.iter().map(|row| row["consumed"].as_u64().unwrap()).sum::<u64>(), 5_000);
 
-    let compared = objects(&nodes.done(&["verify", "kept", "--json"], ""));
+    let compared = objects(&nodes.output_of(&["verify", "kept", "--json"], ""));
     assert_eq!((&compared[0]["to"], &compared[0]["copies"]), (&5_000.into(), &3.into()), "{compared:?}");
 
     // A start checks the last batch, so the damage has to lie before it.
-    nodes.done(&["produce", "kept"], "last\n");
-    nodes.stop(1).well();
+    nodes.output_of(&["produce", "kept"], "last\n");
+    nodes.stop(1).succeeded();
     let output = nodes.klamm(&["verify", "kept"], "");
     let said = output.out;
     assert_eq!(output.code, Some(1), "{said}");

@@ -53,7 +53,7 @@ async fn a_cordoned_broker_gets_no_replicas_and_is_left_out_of_plans() {
     assert!(said.contains("broker 3") && said.contains("cordoned"), "{said}");
     let plan = nodes.klamm(&["reassign", "plan", "--replication-factor", "2"], "");
     assert!(plan.err.contains("broker 3 gets no replicas"));
-    nodes.done(&["reassign", "run", "-"], &plan.out);
+    nodes.output_of(&["reassign", "run", "-"], &plan.out);
     nodes
         .partitions(0, "early", "left broker 3", |it| {
             it.isr_nodes.len() == 2 && !it.replica_nodes.contains(&3)
@@ -83,7 +83,7 @@ async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
     nodes.start_all();
     assert_eq!(nodes.create(0, "t", 4, 1).await, 0);
     assert!((0..4).all(|index| Path::new(&open).join(format!("t-{index}")).exists()));
-    let described = nodes.done(&["log-dirs", "--json"], "");
+    let described = nodes.output_of(&["log-dirs", "--json"], "");
     let is_cordoned = |line: &str| serde_json::from_str::<Value>(line).unwrap()["is_cordoned"] == true;
     assert_eq!(described.lines().map(is_cordoned).collect::<Vec<_>>(), [true, false]);
     let page = crate::server::metrics::page(&metrics);
@@ -96,10 +96,10 @@ async fn a_standalone_node_puts_nothing_into_a_cordoned_directory() {
 
     assert_eq!(set_broker_config(&nodes.client(0).await, "1", KEY, "*").await, "NONE");
     assert_eq!(name_of(nodes.create(0, "more", 1, 1).await), "INVALID_REPLICATION_FACTOR");
-    nodes.stop(0).well();
+    nodes.stop(0).succeeded();
     nodes.start_all();
     assert_eq!(name_of(nodes.create(0, "more", 1, 1).await), "INVALID_REPLICATION_FACTOR");
     assert_eq!(set_broker_config(&nodes.client(0).await, "1", KEY, &open).await, "NONE");
     assert_eq!(nodes.create(0, "more", 1, 1).await, 0);
-    nodes.done(&move_back, "");
+    nodes.output_of(&move_back, "");
 }

@@ -53,15 +53,16 @@ async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_not
     let (mut nodes, fourth, fifth) = five();
     let loose = ["--config", "unclean.leader.election.enable=true"];
     for (topic, settings) in [("strict", &[][..]), ("loose", &loose)] {
-        nodes.done(&[&["topics", "create", topic, "--replica-assignment", "4:5"], settings].concat(), "");
-        nodes.done(&["produce", topic], &lines("kept", 0..10));
+        nodes
+            .output_of(&[&["topics", "create", topic, "--replica-assignment", "4:5"], settings].concat(), "");
+        nodes.output_of(&["produce", topic], &lines("kept", 0..10));
         nodes.all_in_sync(topic, 2).await;
     }
     let mut reader = Process::start(klamm().args(["consume", "strict", "-u", "-b", &nodes.bootstrap()]));
     nodes.kill(fifth);
     for topic in ["strict", "loose"] {
         nodes.partitions(0, topic, "one is in sync", |it| it.isr_nodes == [4]).await;
-        nodes.done(&["produce", topic], &lines("lost", 10..20));
+        nodes.output_of(&["produce", topic], &lines("lost", 10..20));
     }
     let mut read = reader.lines(20);
     nodes.kill(fourth);
@@ -75,7 +76,7 @@ async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_not
     assert_eq!(elect(&nodes, 1, "strict", UNCLEAN).await, "ELECTION_NOT_NEEDED");
     nodes.partitions(0, "strict", "was asked for", |it| it.leader_id == 5).await;
     for topic in ["strict", "loose"] {
-        nodes.done(&["produce", topic], &lines("other", 10..15));
+        nodes.output_of(&["produce", topic], &lines("other", 10..15));
     }
     read.extend(reader.lines(5));
     assert_eq!(
@@ -86,11 +87,11 @@ async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_not
     nodes.start_one(fourth);
     for topic in ["strict", "loose"] {
         nodes.all_in_sync(topic, 2).await;
-        let consumed = nodes.done(&["consume", topic, "-e"], "");
+        let consumed = nodes.output_of(&["consume", topic, "-e"], "");
         assert_eq!(consumed, lines("kept", 0..10) + &lines("other", 10..15));
     }
     for index in [fourth, fifth] {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
     for topic in ["strict", "loose"] {
         let log = |index: usize| {
@@ -103,7 +104,7 @@ async fn only_where_it_is_asked_for_leads_who_was_not_in_sync_and_a_consumer_not
 #[tokio::test]
 async fn with_too_few_in_sync_nothing_is_acknowledged_and_what_was_written_counts_once_they_are_back() {
     let (nodes, fourth, fifth) = five();
-    nodes.done(
+    nodes.output_of(
         &["topics", "create", "guarded", "--replica-assignment", "4:5", "--config", "min.insync.replicas=2"],
         "",
     );
@@ -117,12 +118,12 @@ async fn with_too_few_in_sync_nothing_is_acknowledged_and_what_was_written_count
     assert_eq!(produced(&nodes, fourth, "guarded", -1, 60_000).await, "NOT_ENOUGH_REPLICAS");
     assert_eq!(produced(&nodes, fourth, "guarded", 1, 60_000).await, "NONE");
     // Two of three records are above the high watermark.
-    let latest = nodes.done(&["offsets", "get", "guarded:0", "--json"], "");
+    let latest = nodes.output_of(&["offsets", "get", "guarded:0", "--json"], "");
     assert!(latest.contains("\"offset\":1"), "{latest}");
     nodes.signal(fifth, Signal::SIGCONT);
     nodes.partitions(fourth, "guarded", "both are in sync again", |it| it.isr_nodes.len() == 2).await;
     assert_eq!(produced(&nodes, fourth, "guarded", -1, 60_000).await, "NONE");
-    assert_eq!(nodes.done(&["consume", "guarded", "-e"], ""), "guarded\n".repeat(4));
+    assert_eq!(nodes.output_of(&["consume", "guarded", "-e"], ""), "guarded\n".repeat(4));
 }
 
 #[tokio::test]

@@ -53,7 +53,7 @@ async fn static_voters_become_dynamic_once_all_of_them_run() {
     upgrade_eventually(&nodes, "kraft.version", 1).await;
     (0..3).for_each(|index| nodes.kill(index));
     nodes.start_all();
-    nodes.done(&["cluster", "remove-voter", "3", "--execute"], "");
+    nodes.output_of(&["cluster", "remove-voter", "3", "--execute"], "");
     let voters = nodes.describe(0).await.current_voters;
     assert_eq!(voters.iter().map(|voter| voter.replica_id).collect::<Vec<_>>(), [1, 2]);
 }
@@ -66,7 +66,7 @@ async fn a_sole_static_voter_becomes_dynamic_and_takes_a_second_one() {
     nodes.start_all();
     assert!(nodes.describe(0).await.current_voters[0].replica_directory_id.is_zero());
     assert_eq!(upgrade(&nodes, 0, "kraft.version", 1).await, None);
-    nodes.stop(0).well();
+    nodes.stop(0).succeeded();
     nodes.start_all();
     nodes.controllers.push(second);
     nodes.add(2, &["--set", "controller.quorum.auto.join.enable=true"]);

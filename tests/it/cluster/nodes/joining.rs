@@ -80,7 +80,7 @@ fn a_controller_that_still_waits_for_its_cluster_stops_in_order() {
     let mut nodes = Nodes::none();
     let index = nodes.add_by_file(1, "controller");
     nodes.start_one(index);
-    nodes.stop(index).well();
+    nodes.stop(index).succeeded();
     assert_eq!(cluster_id(&nodes, index), None);
 }
 
@@ -127,21 +127,21 @@ async fn a_node_that_may_not_describe_the_cluster_joins_by_the_id_of_its_list_of
 #[tokio::test]
 async fn a_member_that_has_lost_its_metadata_comes_back_with_its_records() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "t", "--replica-assignment", "3"], "");
-    nodes.done(&["produce", "t"], "kept\n");
-    nodes.stop(2).well();
+    nodes.output_of(&["topics", "create", "t", "--replica-assignment", "3"], "");
+    nodes.output_of(&["produce", "t"], "kept\n");
+    nodes.stop(2).succeeded();
     fs::remove_dir_all(nodes.dir(2).join("__cluster_metadata-0")).unwrap();
     nodes.start_all();
     assert!(nodes.log(2).contains("will not form a new cluster"));
     nodes.all_in_sync("t", 1).await;
-    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "kept\n");
+    assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "kept\n");
 }
 
 #[tokio::test]
 async fn voters_that_have_all_lost_their_metadata_form_no_empty_cluster() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "t", "-r", "3"], "");
-    nodes.done(&["produce", "t"], "kept\n");
+    nodes.output_of(&["topics", "create", "t", "-r", "3"], "");
+    nodes.output_of(&["produce", "t"], "kept\n");
     (0..3).for_each(|index| nodes.kill(index));
     (0..3).for_each(|index| fs::remove_dir_all(nodes.dir(index).join("__cluster_metadata-0")).unwrap());
     nodes.nodes[2].stop_soon();

@@ -7,8 +7,8 @@ use crate::support::{NO_CLIENT_TIMEOUTS, Process, klamm};
 async fn commands_end_in_time_and_name_a_partition_that_nobody_leads() {
     let mut nodes = Nodes::start();
     assert_eq!(nodes.create(0, "t", 3, 1).await, 0);
-    nodes.done(&["produce", "t", "--partitioner", "round-robin"], "a\nb\nc\n");
-    nodes.done(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"], "");
+    nodes.output_of(&["produce", "t", "--partitioner", "round-robin"], "a\nb\nc\n");
+    nodes.output_of(&["groups", "reset", "g", "t", "--to", "earliest", "--execute"], "");
     let lost = nodes.partitions(0, "t", "all are led", |it| it.leader_id >= 0).await[1].leader_id;
     let gone = nodes.place(lost);
     nodes.kill(gone);

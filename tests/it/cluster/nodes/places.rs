@@ -50,7 +50,7 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
         let racks: BTreeSet<&str> = partition.replica_nodes.iter().map(|id| rack_of(*id)).collect();
         assert_eq!(racks.len(), 2, "{partition:?}");
     }
-    nodes.done(&["produce", "spread", "--partitioner", "round-robin"], &lines("spread", 0..800));
+    nodes.output_of(&["produce", "spread", "--partitioner", "round-robin"], &lines("spread", 0..800));
     let topic_id = nodes.metadata(0, "spread").await.topics[0].topic_id;
     for partition in &partitions {
         let (index, leader) = (partition.partition_index, partition.leader_id);
@@ -79,7 +79,7 @@ async fn kip_392_replicas_stand_in_different_racks_and_a_reader_is_sent_to_the_o
     }
     for rack in ["a", "b", "elsewhere"] {
         let rack = format!("client.rack={rack}");
-        let consumed = nodes.done(&["consume", "spread", "-e", "-X", &rack], "");
+        let consumed = nodes.output_of(&["consume", "spread", "-e", "-X", &rack], "");
         assert_eq!(consumed.lines().collect::<BTreeSet<_>>().len(), 800);
     }
 }
@@ -97,9 +97,9 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
     nodes.start_all();
     let second = nodes.dir(0);
     let assignment = ["1:2:3"; 6].join(",");
-    nodes.done(&["topics", "create", "held", "--replica-assignment", &assignment], "");
+    nodes.output_of(&["topics", "create", "held", "--replica-assignment", &assignment], "");
     let produce = ["produce", "held", "--partitioner", "round-robin"];
-    nodes.done(&produce, &lines("held", 0..600));
+    nodes.output_of(&produce, &lines("held", 0..600));
     nodes.all_in_sync("held", 3).await;
     let lies_in_second = |partition: i32| second.join(format!("held-{partition}")).exists();
     let sick: BTreeSet<i32> = (0..6).filter(|partition| lies_in_second(*partition)).collect();
@@ -112,21 +112,21 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
             .is_ok()
     })
     .await;
-    nodes.done(&produce, &lines("held", 600..900));
+    nodes.output_of(&produce, &lines("held", 600..900));
     nodes
         .partitions(1, "held", "what failed is led elsewhere", |it| {
             let (leads, is_in_sync) = (it.leader_id == 1, it.isr_nodes.contains(&1));
             if sick.contains(&it.partition_index) { !leads && !is_in_sync } else { leads && is_in_sync }
         })
         .await;
-    nodes.done(&produce, &lines("held", 900..1_200));
+    nodes.output_of(&produce, &lines("held", 900..1_200));
     assert!(nodes.log(0).contains("offline"), "it is said in the log");
     // It runs on, and is mended by a start.
     nodes.kill(0);
     fs::remove_dir(&obstacle).unwrap();
     nodes.start_one(0);
     nodes.all_in_sync("held", 3).await;
-    let consumed = nodes.done(&["consume", "held", "-e"], "");
+    let consumed = nodes.output_of(&["consume", "held", "-e"], "");
     assert_eq!(consumed.lines().collect::<BTreeSet<_>>().len(), 1_200);
     assert_eq!(consumed.lines().count(), 1_200);
 }
@@ -134,23 +134,23 @@ async fn a_directory_that_fails_on_one_node_hands_over_what_it_led_and_no_more()
 #[tokio::test]
 async fn kafka_14616_a_topic_that_was_made_again_while_a_node_was_away_is_another_one_there() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
-    nodes.done(&["produce", "again"], &lines("old", 0..500));
+    nodes.output_of(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
+    nodes.output_of(&["produce", "again"], &lines("old", 0..500));
     nodes.all_in_sync("again", 3).await;
     nodes.kill(2);
-    nodes.done(&["topics", "delete", "again", "--execute"], "");
-    nodes.done(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
-    nodes.done(&["produce", "again"], &lines("new", 0..20));
+    nodes.output_of(&["topics", "delete", "again", "--execute"], "");
+    nodes.output_of(&["topics", "create", "again", "-p", "2", "-r", "3"], "");
+    nodes.output_of(&["produce", "again"], &lines("new", 0..20));
     nodes.start_one(2);
     nodes.all_in_sync("again", 3).await;
     let mut consumed: Vec<String> =
-        nodes.done(&["consume", "again", "-e"], "").lines().map(str::to_owned).collect();
+        nodes.output_of(&["consume", "again", "-e"], "").lines().map(str::to_owned).collect();
     consumed.sort();
     let mut expected: Vec<String> = lines("new", 0..20).lines().map(str::to_owned).collect();
     expected.sort();
     assert_eq!(consumed, expected);
     for index in 0..3 {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
     let log = |index: usize, partition: usize| {
         fs::read(nodes.dir(index).join(format!("again-{partition}/00000000000000000000.log"))).unwrap()
@@ -206,6 +206,6 @@ async fn settings_of_a_broker_are_changed_at_that_broker_alone() {
         assert_eq!(codes(answer.responses.iter().map(|it| it.error_code).collect()), [expected]);
     }
     // The command knows where to go.
-    nodes.done(&["configs", "set", "broker:3", "log.cleaner.threads=2"], "");
-    assert!(nodes.done(&["configs", "get", "broker:3", "log.cleaner.threads"], "").contains('2'));
+    nodes.output_of(&["configs", "set", "broker:3", "log.cleaner.threads=2"], "");
+    assert!(nodes.output_of(&["configs", "get", "broker:3", "log.cleaner.threads"], "").contains('2'));
 }

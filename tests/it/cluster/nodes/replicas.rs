@@ -19,7 +19,7 @@ fn lines(numbers: std::ops::Range<u32>) -> String {
 
 /// The numbers in the topic, each once.
 fn consumed(nodes: &Nodes, topic: &str) -> BTreeSet<u32> {
-    let printed = nodes.done(&["consume", topic, "-e"], "");
+    let printed = nodes.output_of(&["consume", topic, "-e"], "");
     let numbers: Vec<u32> = printed.lines().map(|line| line.parse().unwrap()).collect();
     let distinct: BTreeSet<u32> = numbers.iter().copied().collect();
     assert_eq!(distinct.len(), numbers.len(), "a record stands there twice");
@@ -44,15 +44,15 @@ fn assert_same_bytes(nodes: &Nodes, topic: &str) {
 async fn records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_same_bytes() {
     let mut nodes = Nodes::start();
     let made = ["topics", "create", "kept", "-p", "3", "-r", "3", "--config", "min.insync.replicas=2"];
-    nodes.done(&made, "");
+    nodes.output_of(&made, "");
     let produce = ["produce", "kept", "--partitioner", "round-robin"];
-    nodes.done(&produce, &lines(0..300));
+    nodes.output_of(&produce, &lines(0..300));
     for (round, from) in [300, 600, 900].into_iter().enumerate() {
         let asked = (round + 1) % 3;
         let partitions = nodes.partitions(asked, "kept", "has leaders", |it| it.leader_id > 0).await;
         let leader = nodes.place(partitions[round].leader_id);
         nodes.kill(leader);
-        nodes.done(&produce, &lines(from..from + 300));
+        nodes.output_of(&produce, &lines(from..from + 300));
         nodes.start_all();
         nodes.all_in_sync("kept", 3).await;
     }
@@ -60,7 +60,7 @@ async fn records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_sa
     // A node of several knows its own directory again.
     assert!((0..3).all(|index| !nodes.log(index).contains("Apache Kafka served this directory")));
     for index in 0..3 {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
     assert_same_bytes(&nodes, "kept");
 }
@@ -68,8 +68,9 @@ async fn records_survive_a_killed_leader_and_the_logs_of_all_replicas_are_the_sa
 #[tokio::test]
 async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_a_follower() {
     let nodes = Nodes::start();
-    nodes.done(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
-    nodes.done(&["produce", "t"], "the leader takes records\n");
+    nodes
+        .output_of(&["topics", "create", "t", "-p", "1", "-r", "3", "--config", "min.insync.replicas=3"], "");
+    nodes.output_of(&["produce", "t"], "the leader takes records\n");
     let leader = nodes.place(nodes.all_in_sync("t", 3).await[0].leader_id);
     let client = nodes.client(leader).await;
     let send = |sequence| {
@@ -90,18 +91,18 @@ async fn a_committed_batch_is_acknowledged_while_the_one_sent_with_it_waits_for_
 #[tokio::test]
 async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_filled_again() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "moved", "-p", "3", "-r", "3"], "");
+    nodes.output_of(&["topics", "create", "moved", "-p", "3", "-r", "3"], "");
     let produce = ["produce", "moved", "--partitioner", "round-robin"];
-    nodes.done(&produce, &lines(0..300));
+    nodes.output_of(&produce, &lines(0..300));
     nodes.all_in_sync("moved", 3).await;
     let (stopped, other) = (0, 1);
     let id = nodes.nodes[stopped].id;
-    nodes.stop(stopped).well();
+    nodes.stop(stopped).succeeded();
     // It has handed over before it went: nobody had to notice.
     let after = nodes.partitions(other, "moved", "led by others", |it| it.leader_id > 0).await;
     assert!(after.iter().all(|it| it.leader_id != id && it.isr_nodes.len() == 2), "{after:?}");
     assert!(nodes.dir(stopped).join(".kafka_cleanshutdown").exists());
-    nodes.done(&produce, &lines(300..600));
+    nodes.output_of(&produce, &lines(300..600));
     fs::remove_dir_all(nodes.dir(stopped)).unwrap();
     nodes.start_all();
     nodes.all_in_sync("moved", 3).await;
@@ -110,7 +111,7 @@ async fn a_node_that_stops_hands_over_first_and_one_with_an_emptied_disk_is_fill
     assert_eq!(quorum.observers.iter().map(|it| it.replica_id).collect::<Vec<_>>(), [id]);
     assert_eq!(consumed(&nodes, "moved"), (0..600).collect());
     for index in 0..3 {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
     assert_same_bytes(&nodes, "moved");
 }

@@ -45,7 +45,7 @@ async fn three_controllers_alone_and_two_brokers_go_on_when_the_active_one_is_ki
     assert_eq!(made.len(), 2);
     nodes.start_all();
     for index in [first, second, 0, 1, 2] {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
 }
 
@@ -155,6 +155,6 @@ async fn who_is_far_behind_takes_a_snapshot_over_the_wire() {
         nodes.partitions(index, "topic-0", "is known", |it| it.error_code == 0).await;
     }
     for index in 0..4 {
-        nodes.stop(index).well();
+        nodes.stop(index).succeeded();
     }
 }

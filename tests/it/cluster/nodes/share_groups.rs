@@ -26,9 +26,9 @@ async fn coordinator(nodes: &Nodes, running: &[usize]) -> usize {
 async fn a_share_groups_members_and_offsets_outlive_its_coordinator() {
     let settings = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=3"];
     let mut nodes = Nodes::start_with(&settings.map(|setting| ["--set", setting]).concat());
-    nodes.done(&["topics", "create", "t", "--partitions", "3", "--replication-factor", "3"], "");
+    nodes.output_of(&["topics", "create", "t", "--partitions", "3", "--replication-factor", "3"], "");
     for partition in ["0", "1", "2"] {
-        nodes.done(&["produce", "t", "--partition", partition], "one\ntwo\n");
+        nodes.output_of(&["produce", "t", "--partition", partition], "one\ntwo\n");
     }
     let first = coordinator(&nodes, &[0, 1, 2]).await;
     let client = nodes.client(first).await;

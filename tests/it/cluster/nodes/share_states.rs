@@ -11,7 +11,7 @@ use crate::support::nodes::Nodes;
 async fn groups_that_ask_for_the_same_partitions_together_get_their_own_states() {
     let settings = ["offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=3"];
     let nodes = Nodes::start_with(&settings.map(|setting| ["--set", setting]).concat());
-    nodes.done(&["topics", "create", "t", "--partitions", "3"], "");
+    nodes.output_of(&["topics", "create", "t", "--partitions", "3"], "");
     let find = FindCoordinatorRequest { coordinator_keys: vec!["g".into()], ..Default::default() };
     let place = eventually("a broker coordinates the groups", || async {
         let found = nodes.client(0).await.call(&find).await.unwrap().coordinators.remove(0);

@@ -19,23 +19,23 @@ async fn a_sole_voter_takes_brokers_and_starts_again_beside_them() {
     let mut nodes = sole_voter();
     nodes.set(0, "metadata.max.idle.interval.ms", "20");
     nodes.start_all();
-    nodes.done(&["topics", "create", "early"], "");
-    nodes.done(&["produce", "early"], "one\n");
+    nodes.output_of(&["topics", "create", "early"], "");
+    nodes.output_of(&["produce", "early"], "one\n");
     assert!(!nodes.metadata_records(0).iter().any(|record| matches!(record, MetadataRecord::NoOp(_))));
     let broker = nodes.add(2, &[]);
     nodes.start_all();
     assert_eq!(nodes.create(broker, "shared", 2, 2).await, 0);
     nodes.all_in_sync("shared", 2).await;
-    nodes.done(&["produce", "shared"], "two\n");
-    nodes.stop(0).well();
+    nodes.output_of(&["produce", "shared"], "two\n");
+    nodes.stop(0).succeeded();
     nodes.partitions(broker, "shared", "the other broker leads", |it| it.leader_id == 2).await;
     nodes.start_all();
     nodes.kill(0);
     nodes.start_all();
     assert!(!nodes.log(0).contains("previous session"), "it does not wait for its own last run");
     nodes.all_in_sync("shared", 2).await;
-    assert_eq!(nodes.done(&["consume", "early", "-e"], ""), "one\n");
-    assert_eq!(nodes.done(&["consume", "shared", "-e"], ""), "two\n");
+    assert_eq!(nodes.output_of(&["consume", "early", "-e"], ""), "one\n");
+    assert_eq!(nodes.output_of(&["consume", "shared", "-e"], ""), "two\n");
 }
 
 #[tokio::test]
@@ -67,13 +67,13 @@ async fn a_controller_listener_without_the_clients_login_opens_only_on_request_o
     nodes.until_logged(0, "controller.quorum.auto.join.enable=true").await;
     assert_eq!(nodes.log(0).matches("the controller listener stays closed").count(), 1);
 
-    nodes.stop(0).well();
+    nodes.stop(0).succeeded();
     nodes.set(0, "controller.quorum.auto.join.enable", "true");
     nodes.start_all();
     let broker = nodes.add(2, &[]);
     nodes.start_all();
-    nodes.stop(broker).well();
-    nodes.stop(0).well();
+    nodes.stop(broker).succeeded();
+    nodes.stop(0).succeeded();
 
     nodes.set(0, "controller.quorum.auto.join.enable", "false");
     nodes.start_one(0);
@@ -92,7 +92,7 @@ async fn a_controller_listener_on_all_interfaces_stays_closed_beside_a_loopback_
         nodes.start_all();
         assert!(TcpStream::connect(("127.0.0.1", controller)).is_err());
         assert_eq!(nodes.create(0, topic, 1, 1).await, 0);
-        nodes.stop(0).well();
+        nodes.stop(0).succeeded();
     }
     assert!(nodes.log(0).contains("is reachable from where no client listener is"));
 }

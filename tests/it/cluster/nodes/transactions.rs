@@ -60,7 +60,7 @@ async fn producer_within(nodes: &Nodes, coordinator: usize, transaction_timeout_
 async fn topic_at(nodes: &Nodes, leader: usize) {
     let mut replicas: Vec<String> = nodes.nodes.iter().map(|node| node.id.to_string()).collect();
     replicas.swap(0, leader);
-    nodes.done(&["topics", "create", "t", "--replica-assignment", &replicas.join(":")], "");
+    nodes.output_of(&["topics", "create", "t", "--replica-assignment", &replicas.join(":")], "");
     nodes.all_in_sync("t", 3).await;
 }
 
@@ -108,7 +108,7 @@ async fn a_partition_asks_the_next_coordinator_when_the_silent_one_is_fenced() {
     assert_ne!(next, silent);
     commit(&nodes, next, producer).await;
     nodes.signal(silent, Signal::SIGCONT);
-    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "kept\n");
+    assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "kept\n");
 }
 
 #[tokio::test]
@@ -124,7 +124,7 @@ async fn a_marker_goes_to_the_next_leader_when_the_silent_one_is_fenced() {
     // The next one gets the id when every partition has its marker.
     self::producer(&nodes, coordinator).await;
     nodes.signal(silent, Signal::SIGCONT);
-    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "kept\n");
+    assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "kept\n");
 }
 
 /// One of those that copy `given` to `copied` in transactions.
@@ -138,7 +138,9 @@ fn start_copier(nodes: &Nodes) -> Process {
 /// The committed records of a topic by partition.
 fn records(nodes: &Nodes, topic: &str) -> Vec<Vec<String>> {
     let mut partitions = vec![Vec::new(); 4];
-    for line in nodes.done(&["consume", topic, "-e", "-f", "%p %k %s\\n", "--timeout", "60s"], "").lines() {
+    for line in
+        nodes.output_of(&["consume", topic, "-e", "-f", "%p %k %s\\n", "--timeout", "60s"], "").lines()
+    {
         let (partition, record) = line.split_once(' ').unwrap();
         partitions[partition.parse::<usize>().unwrap()].push(record.to_owned());
     }
@@ -167,12 +169,12 @@ async fn copies_are_whole_single_and_in_order_over_bounces() {
         let next: String =
             (given..given + 500).map(|number| format!("k{} {number}\n", number % 20)).collect();
         given += 500;
-        nodes.done(&["produce", "given", "-K", " ", "--timeout", "60s"], &next);
+        nodes.output_of(&["produce", "given", "-K", " ", "--timeout", "60s"], &next);
         let index = bounce % 3;
         if bounce < 3 {
             nodes.kill(index);
         } else {
-            nodes.stop(index).well();
+            nodes.stop(index).succeeded();
         }
         copiers.remove(0);
         copiers.push(start_copier(&nodes));
@@ -202,14 +204,14 @@ async fn a_coordinator_with_too_few_replicas_in_sync_pauses_and_aborts_once_they
     topic_at(&nodes, coordinator).await;
     let producer = producer_within(&nodes, coordinator, 5_000).await;
     assert_eq!(write(&nodes, coordinator, producer).await, "NONE");
-    nodes.stop((coordinator + 1) % 3).well();
+    nodes.stop((coordinator + 1) % 3).succeeded();
     let has_failed =
         || async { (nodes.log(coordinator).matches("cannot append to its log").count() >= 4).then_some(()) };
     eventually("the abort fails again and again", has_failed).await;
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
-    nodes.done(&["produce", "t"], "after\n");
-    let is_aborted = || async { (nodes.done(&["consume", "t", "-e"], "") == "after\n").then_some(()) };
+    nodes.output_of(&["produce", "t"], "after\n");
+    let is_aborted = || async { (nodes.output_of(&["consume", "t", "-e"], "") == "after\n").then_some(()) };
     eventually("the transaction is aborted", is_aborted).await;
     let log = nodes.log(coordinator);
     assert!(!log.contains("suppressed 100 lines like this: the coordinator for"), "{log}");

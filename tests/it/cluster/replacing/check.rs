@@ -7,10 +7,10 @@ use klamm_config::{BrokerConfig, Layers};
 use serde_json::Value;
 
 use super::{ask, assert_lines, file_of, nodes_with_files, obstacles, wait_until_safe};
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
 /// Checks a file of `settings` for node 1 on `dir`.
-fn check(broker: &Serving, dir: &Path, settings: &str, more: &[&str]) -> (i32, Vec<Value>) {
+fn check(broker: &Server, dir: &Path, settings: &str, more: &[&str]) -> (i32, Vec<Value>) {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, format!("node.id=1\nlog.dirs={}\n{settings}", dir.display())).unwrap();
     let path = file.path().to_str().unwrap();
@@ -22,7 +22,7 @@ fn check(broker: &Serving, dir: &Path, settings: &str, more: &[&str]) -> (i32, V
 
 #[test]
 fn every_obstacle_in_a_file_is_listed_with_a_remedy() {
-    let broker = Serving::start(&[]);
+    let broker = Server::start(&[]);
     let settings = "\
         listeners=A://127.0.0.1:0,B://127.0.0.1:0,C://127.0.0.1:0,D://127.0.0.1:0\n\
         listener.security.protocol.map=A:SSL,B:SSL,C:SASL_PLAINTEXT,D:SASL_PLAINTEXT\n\
@@ -76,7 +76,7 @@ fn a_start_names_the_successor_of_an_old_key() {
 
 #[test]
 fn directories_of_another_cluster_or_of_none_are_obstacles() {
-    let broker = Serving::start(&[]);
+    let broker = Server::start(&[]);
     let tiered = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/tiered");
     let (code, findings) = check(&broker, &tiered, "", &[]);
     assert_eq!(code, 4);
@@ -91,7 +91,7 @@ fn directories_of_another_cluster_or_of_none_are_obstacles() {
 
 #[test]
 fn a_single_node_needs_downtime_and_kafka_needs_more_settings() {
-    let broker = Serving::start(&["--topic", "jobs:1:1,klamm.delivery.delay.enable=true"]);
+    let broker = Server::start(&["--topic", "jobs:1:1,klamm.delivery.delay.enable=true"]);
     let (code, findings) = check(&broker, broker.dir(), "", &[]);
     assert_eq!(code, 4);
     assert_lines(&obstacles(&findings), &["no other replica in sync: jobs-0", "no majority"]);
@@ -109,7 +109,10 @@ async fn a_node_can_be_replaced_only_while_the_others_can_do_without_it() {
     let file = file_of(&nodes, 0);
     let create = |name, replicas, required: &str| {
         let setting = format!("min.insync.replicas={required}");
-        nodes.done(&["topics", "create", name, "--replica-assignment", replicas, "--config", &setting], "");
+        nodes.output_of(
+            &["topics", "create", name, "--replica-assignment", replicas, "--config", &setting],
+            "",
+        );
     };
     create("safe", "1:2:3", "2");
     create("elsewhere", "2", "1");
@@ -124,7 +127,7 @@ async fn a_node_can_be_replaced_only_while_the_others_can_do_without_it() {
     assert_eq!(code, 4);
     assert_lines(&obstacles(&findings), &["in sync: alone-0", "acks=all fail: tight-0"]);
 
-    nodes.stop(2).well();
+    nodes.stop(2).succeeded();
     nodes.partitions(0, "safe", "the ISR has shrunk", |it| it.isr_nodes.len() == 2).await;
     nodes.describe(0).await;
     let (_, findings) = ask(&nodes, &["check", "--replace", &file]);

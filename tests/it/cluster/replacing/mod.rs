@@ -20,7 +20,7 @@ fn ask(nodes: &Nodes, arguments: &[&str]) -> (i32, Vec<Value>) {
 }
 
 fn wait_until_safe(nodes: &Nodes) {
-    nodes.done(&["cluster", "wait", "--allow-downtime", "--timeout", "2m"], "");
+    nodes.output_of(&["cluster", "wait", "--allow-downtime", "--timeout", "2m"], "");
 }
 
 /// Three combined nodes, each with a server.properties.

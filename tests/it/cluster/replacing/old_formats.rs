@@ -26,7 +26,7 @@ pub(super) async fn reassign(nodes: &Nodes, topic: &str, replicas: &[i32]) {
 async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     let mut nodes = nodes_with_files();
     for topic in TOPICS {
-        nodes.done(
+        nodes.output_of(
             &["topics", "create", topic, "--replica-assignment", "1", "--config", "retention.ms=-1"],
             "",
         );
@@ -40,11 +40,11 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     nodes.start_all();
     wait_until_safe(&nodes);
     for topic in TOPICS {
-        nodes.done(&["produce", topic], "new\n");
+        nodes.output_of(&["produce", topic], "new\n");
         reassign(&nodes, topic, &[1, 2, 3]).await;
     }
     wait_until_safe(&nodes);
-    let read = |nodes: &Nodes| TOPICS.map(|topic| nodes.done(&["consume", topic, "-e"], ""));
+    let read = |nodes: &Nodes| TOPICS.map(|topic| nodes.output_of(&["consume", topic, "-e"], ""));
     let before = read(&nodes);
     assert_eq!(before[1].lines().count(), 7, "{before:?}");
     for topic in TOPICS {
@@ -52,7 +52,7 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
         assert!(copy(1) == copy(0) && copy(2) == copy(0), "{topic}");
     }
 
-    nodes.done(&["configs", "set", "topic:magic-0", "cleanup.policy=compact"], "");
+    nodes.output_of(&["configs", "set", "topic:magic-0", "cleanup.policy=compact"], "");
     let (code, findings) = ask(&nodes, &["check", "--replace", &file_of(&nodes, 0)]);
     assert_eq!(code, 0, "{findings:#?}");
     let is_warned = |it: &serde_json::Value| {
@@ -60,6 +60,6 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
     };
     assert!(findings.iter().any(is_warned), "{findings:#?}");
 
-    nodes.stop(0).well();
+    nodes.stop(0).succeeded();
     assert_eq!(read(&nodes), before);
 }

@@ -15,7 +15,7 @@ use klamm_types::Uuid;
 use super::ask;
 use crate::support::in_process::name_of;
 use crate::support::nodes::{Nodes, connect};
-use crate::support::{Serving, eventually};
+use crate::support::{Server, eventually};
 
 const DELAY: &str = "klamm.delivery.delay.enable";
 /// A random UUID, as Kafka generates them.
@@ -34,7 +34,7 @@ async fn register_other(nodes: &Nodes, incarnation_id: Uuid) {
         Listener { name: "PLAINTEXT".into(), host, port: nodes.nodes[0].client, ..Default::default() };
     let request = BrokerRegistrationRequest {
         broker_id: 9,
-        cluster_id: nodes.done(&["cluster", "id"], "").trim().into(),
+        cluster_id: nodes.output_of(&["cluster", "id"], "").trim().into(),
         incarnation_id,
         listeners: vec![listener],
         features: supported_features().map(feature).collect(),
@@ -65,7 +65,7 @@ async fn others_are(nodes: &Nodes, expected: &[i32]) {
 async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
     let nodes = Nodes::start();
     let on = format!("{DELAY}=true");
-    nodes.done(&["topics", "create", "before", "--config", &on], "");
+    nodes.output_of(&["topics", "create", "before", "--config", &on], "");
     register_other(&nodes, KAFKAS).await;
     let (_, listed) = ask(&nodes, &["cluster", "nodes"]);
     let programs: Vec<_> = listed.iter().map(|node| node["program"].as_str()).collect();
@@ -106,25 +106,25 @@ async fn klamms_own_topic_keys_are_refused_while_kafka_is_registered() {
     let validate = ["configs", "set", "topic:off", "confluent.value.schema.validation=true"];
     let refused = nodes.klamm(&validate, "").err;
     assert!(refused.contains("would be lost"), "{refused}");
-    nodes.done(&["configs", "unset", "topic:before", DELAY], "");
+    nodes.output_of(&["configs", "unset", "topic:before", DELAY], "");
 
-    nodes.done(&["cluster", "unregister", "9", "--execute"], "");
+    nodes.output_of(&["cluster", "unregister", "9", "--execute"], "");
     others_are(&nodes, &[]).await;
     register_other(&nodes, mark_incarnation(KAFKAS, false)).await;
     // An older klamm has the key.
-    nodes.done(&["configs", "set", "topic:off", &on], "");
+    nodes.output_of(&["configs", "set", "topic:off", &on], "");
 }
 
 #[test]
 fn programs_are_shown_only_where_scripts_do_not_stumble() {
-    let broker = Serving::start(&[]);
+    let broker = Server::start(&[]);
     for command in ["nodes", "features"] {
-        let text = broker.ask(&["cluster", command]).well();
+        let text = broker.run(&["cluster", command]).succeeded();
         assert!(!text.contains("klamm") && !text.contains("PROGRAM"), "{text}");
     }
     let version = env!("CARGO_PKG_VERSION");
-    let table = broker.ask(&["cluster", "nodes", "--programs"]).well();
+    let table = broker.run(&["cluster", "nodes", "--programs"]).succeeded();
     assert!(table.trim_end().ends_with(&format!("klamm {version}")), "{table}");
-    let node = broker.ask(&["cluster", "nodes", "--json"]).json().remove(0);
+    let node = broker.run(&["cluster", "nodes", "--json"]).json().remove(0);
     assert!(node["program"] == "klamm" && node["version"] == version, "{node}");
 }

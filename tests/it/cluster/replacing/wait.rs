@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{ask, wait_until_safe};
 use crate::support::nodes::Nodes;
 use crate::support::ports::closed_port;
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
 const SAFE_DOWNGRADE: i8 = 2;
 
@@ -38,15 +38,15 @@ async fn a_broker_that_is_only_listed_as_in_sync_is_waited_for() {
 #[tokio::test]
 async fn the_highest_min_insync_replicas_of_any_broker_counts() {
     let mut nodes = Nodes::start();
-    nodes.done(&["topics", "create", "orders", "--replica-assignment", "1:2"], "");
+    nodes.output_of(&["topics", "create", "orders", "--replica-assignment", "1:2"], "");
     // With this feature, all brokers have the cluster's value.
     let (feature, upgrade_type) = ("eligible.leader.replicas.version".into(), SAFE_DOWNGRADE);
     let feature_updates =
         vec![FeatureUpdateKey { feature, upgrade_type, max_version_level: 0, ..Default::default() }];
     let request = UpdateFeaturesRequest { feature_updates, ..Default::default() };
     assert_eq!(nodes.client(0).await.call(&request).await.unwrap().error_code, 0);
-    nodes.done(&["configs", "unset", "broker", "min.insync.replicas"], "");
-    nodes.stop(0).well();
+    nodes.output_of(&["configs", "unset", "broker", "min.insync.replicas"], "");
+    nodes.stop(0).succeeded();
     nodes.set(0, "min.insync.replicas", "2");
     nodes.start_all();
     wait_until_safe(&nodes);
@@ -63,7 +63,7 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
         nodes.add_by_file(id, role);
     }
     nodes.start_all();
-    nodes.done(&["topics", "create", "orders", "--replica-assignment", "1"], "");
+    nodes.output_of(&["topics", "create", "orders", "--replica-assignment", "1"], "");
     wait_until_safe(&nodes);
     let (_, listed) = ask(&nodes, &["cluster", "nodes"]);
     assert!(listed.len() == 4 && listed.iter().all(|node| node["program"] == "klamm"), "{listed:?}");
@@ -74,7 +74,7 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
     nodes.start_all();
     wait_until_safe(&nodes);
 
-    nodes.stop(3).well();
+    nodes.stop(3).succeeded();
     assert!(waiting_for(&nodes).contains(&"broker 4".to_owned()));
     super::old_formats::reassign(&nodes, "orders", &[1, 4]).await;
     assert!(waiting_for(&nodes).contains(&"reassignment".to_owned()));
@@ -85,9 +85,9 @@ async fn a_killed_voter_a_stopped_broker_and_a_reassignment_are_waited_for() {
 
 #[test]
 fn what_waiting_cannot_cure_fails_at_once_unless_downtime_is_allowed() {
-    let broker = Serving::start(&["--topic", "orders"]);
+    let broker = Server::start(&["--topic", "orders"]);
     for (flags, code, field) in [(&[][..], 4, "obstacles"), (&["--allow-downtime"][..], 0, "warnings")] {
-        let said = broker.ask(&[&["cluster", "wait", "--json", "--timeout", "1h"][..], flags].concat());
+        let said = broker.run(&[&["cluster", "wait", "--json", "--timeout", "1h"][..], flags].concat());
         let state: Value = serde_json::from_str(&said.out).unwrap();
         assert_eq!((said.code, &state["safe"]), (Some(code), &Value::Bool(code == 0)), "{state}");
         let named = state[field].to_string();
@@ -99,11 +99,11 @@ fn what_waiting_cannot_cure_fails_at_once_unless_downtime_is_allowed() {
 fn it_is_safe_only_with_a_replica_to_spare() {
     let nodes = super::nodes_with_files();
     let create = |name, replicas| {
-        nodes.done(&["topics", "create", name, "-r", replicas, "--config", "min.insync.replicas=2"], "");
+        nodes.output_of(&["topics", "create", name, "-r", replicas, "--config", "min.insync.replicas=2"], "");
         wait_until_safe(&nodes);
     };
     create("spare", "3");
-    nodes.done(&["cluster", "wait", "--timeout", "2m"], "");
+    nodes.output_of(&["cluster", "wait", "--timeout", "2m"], "");
     create("tight", "2");
     let (code, objects) = ask(&nodes, &["cluster", "wait", "--timeout", "2m"]);
     assert!(code == 4 && objects[0]["obstacles"].to_string().contains("fail: tight-0"), "{objects:?}");

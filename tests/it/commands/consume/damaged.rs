@@ -32,7 +32,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     for words in ["offset 2 is corrupt", "'-p 0 -o 4' skips the batch", "klamm verify"] {
         assert!(said.contains(words), "{said}");
     }
-    assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).well(), "4\n5\n");
+    assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).succeeded(), "4\n5\n");
 
     for arguments in
         [&["consume", "t", "-g", "g", "-e"][..], &["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]]
@@ -40,8 +40,8 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
         let said = broker.target.run(arguments).failed(1);
         assert!(said.contains("klamm groups reset g t:0 --to 4 --execute"), "{said}");
     }
-    broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).well();
-    assert_eq!(broker.target.run(&["consume", "t", "-g", "g", "-e"]).well(), "4\n5\n");
+    broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).succeeded();
+    assert_eq!(broker.target.run(&["consume", "t", "-g", "g", "-e"]).succeeded(), "4\n5\n");
 }
 
 #[test]

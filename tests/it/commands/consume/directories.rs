@@ -10,13 +10,13 @@ fn a_group_goes_on_where_its_last_run_stopped() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t"], "1\n2\n3\n");
-    assert_eq!(target.run(&["consume", "t", "-g", "g", "-c", "2"]).well(), "1\n2\n");
+    assert_eq!(target.run(&["consume", "t", "-g", "g", "-c", "2"]).succeeded(), "1\n2\n");
     target.produce(&["t"], "4\n");
     assert_eq!(
-        run(klamm().args(["consume", "t", "-g", "g", "-e"]).env("KLAMM_DIR", dir.path())).well(),
+        run(klamm().args(["consume", "t", "-g", "g", "-e"]).env("KLAMM_DIR", dir.path())).succeeded(),
         "3\n4\n"
     );
-    assert_eq!(target.run(&["consume", "t", "-g", "g", "-e"]).well(), "");
+    assert_eq!(target.run(&["consume", "t", "-g", "g", "-e"]).succeeded(), "");
 }
 
 #[test]
@@ -26,9 +26,9 @@ fn a_pipe_takes_each_record_once_over_several_runs() {
     for lines in ["a\nb\n", "c\n"] {
         target.produce(&["t"], lines);
         target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "false"]).failed(1);
-        target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "tr", "a-z", "A-Z"]).well();
+        target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "tr", "a-z", "A-Z"]).succeeded();
     }
-    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "A\nB\nC\n");
+    assert_eq!(target.run(&["consume", "u", "-e"]).succeeded(), "A\nB\nC\n");
 }
 
 #[test]
@@ -36,10 +36,10 @@ fn a_pipe_warns_once_of_records_that_are_older_than_the_retention() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t", "--timestamp", "-20d"], "a\nb\n");
-    target.run(&["topics", "create", "u", "--config", "retention.ms=7d"]).well();
+    target.run(&["topics", "create", "u", "--config", "retention.ms=7d"]).succeeded();
     let said = target.run(&["pipe", "t", "u", "-g", "g", "-e", "--json", "--", "cat"]);
     assert_eq!(said.err.matches("klamm configs set topic:u retention.ms=-1").count(), 1, "{said:?}");
-    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "a\nb\n");
+    assert_eq!(target.run(&["consume", "u", "-e"]).succeeded(), "a\nb\n");
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn both_ends_count_for_the_audit() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t", "--audit", "audit"], "1\n2\n3\n");
-    target.run(&["consume", "t", "-g", "g", "-e", "--audit", "audit"]).well();
+    target.run(&["consume", "t", "-g", "g", "-e", "--audit", "audit"]).succeeded();
     let rows = target.run(&["audit", "audit", "--json"]).json();
     let sum = |name| rows.iter().map(|row| row[name].as_u64().unwrap()).sum::<u64>();
     assert_eq!((sum("produced"), sum("consumed")), (3, 3));
@@ -72,7 +72,7 @@ fn a_member_and_a_pipe_outlast_the_commands_that_hold_the_directory() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t"], "0\n");
-    target.run(&["topics", "create", "u"]).well();
+    target.run(&["topics", "create", "u"]).succeeded();
     let mut holder = target.start(&["consume", "t", "-g", "holder"]);
     assert_eq!(holder.line(), "0");
     let mut member = target.start(&["consume", "u", "-g", "g"]);
@@ -90,6 +90,6 @@ fn a_member_and_a_pipe_outlast_the_commands_that_hold_the_directory() {
         (member.stop_with(Signal::SIGTERM).code, pipe.stop_with(Signal::SIGTERM).code),
         (Some(0), Some(0))
     );
-    assert_eq!(target.run(&["consume", "u", "-e"]).well(), "0\n1\n2\n3\n");
-    assert_eq!(target.run(&["consume", "u", "-e", "-g", "g"]).well(), "");
+    assert_eq!(target.run(&["consume", "u", "-e"]).succeeded(), "0\n1\n2\n3\n");
+    assert_eq!(target.run(&["consume", "u", "-e", "-g", "g"]).succeeded(), "");
 }

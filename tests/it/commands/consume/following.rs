@@ -8,7 +8,7 @@ use std::process::{Child, Stdio};
 use nix::sys::signal::Signal;
 
 use super::{Broker, Target};
-use crate::support::{Process, Said, eventually_blocking};
+use crate::support::{CommandOutput, Process, eventually_blocking};
 
 const CONSUMER_PROTOCOL: [&str; 2] = ["-X", "group.protocol=consumer"];
 
@@ -16,7 +16,7 @@ const CONSUMER_PROTOCOL: [&str; 2] = ["-X", "group.protocol=consumer"];
 fn after_one_line(mut child: Child, stdout: impl Read) -> Option<i32> {
     BufReader::new(stdout).read_line(&mut String::new()).unwrap();
     eventually_blocking("the writer has exited", || child.try_wait().unwrap());
-    let output = Said::from(child.wait_with_output().unwrap());
+    let output = CommandOutput::from(child.wait_with_output().unwrap());
     assert_eq!(output.err, "");
     output.code
 }
@@ -46,7 +46,7 @@ fn a_command_that_waits_ends_when_its_reader_does() {
 
 /// Readers of `t` of every kind. The last one reads what a pipe makes of it, and the pipe comes second.
 fn readers(target: &Target) -> ([Process; 4], Process) {
-    target.run(&["topics", "create", "copy"]).well();
+    target.run(&["topics", "create", "copy"]).succeeded();
     let readers = [
         target.start(&["consume", "t"]),
         target.start(&["consume", "t", "-g", "classic"]),
@@ -89,9 +89,9 @@ fn readers_say_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new
     for reader in &readers {
         assert_eq!([reader.line(), reader.line()], ["old", "older"]);
     }
-    target.run(&["topics", "delete", "t", "--execute"]).well();
+    target.run(&["topics", "delete", "t", "--execute"]).succeeded();
     readers[0].wait_for_log("topic t was deleted");
-    target.run(&["topics", "create", "t", "-p", "3"]).well();
+    target.run(&["topics", "create", "t", "-p", "3"]).succeeded();
     for (partition, value) in [("0", "first"), ("2", "last")] {
         target.produce(&["t", "-p", partition], value);
         for reader in &readers {
@@ -107,12 +107,12 @@ fn readers_say_that_their_topic_was_deleted_and_follow_all_partitions_of_the_new
 fn a_reader_follows_a_topic_that_is_replaced_at_once_by_one_with_fewer_partitions() {
     let broker = Broker::new();
     let target = &broker.target;
-    target.run(&["topics", "create", "t", "-p", "2"]).well();
+    target.run(&["topics", "create", "t", "-p", "2"]).succeeded();
     target.produce(&["t", "-p", "0"], "old\n");
     target.produce(&["other"], "1\n");
     let reader = target.start(&["consume", "t", "other"]);
     assert_eq!(reader.line().len() + reader.line().len(), "old1".len());
-    target.run(&["topics", "delete", "t", "--execute"]).well();
+    target.run(&["topics", "delete", "t", "--execute"]).succeeded();
     target.produce(&["t"], "new\n");
     assert_eq!(reader.line(), "new");
     reader.wait_for_log("t-0: the topic was deleted and recreated");

@@ -8,17 +8,17 @@ use crate::support::Process;
 #[test]
 fn the_newest_value_is_found_however_far_back_it_is() {
     on_both(|target| {
-        target.run(&["topics", "create", "t", "-p", "3"]).well();
+        target.run(&["topics", "create", "t", "-p", "3"]).succeeded();
         let others: String = (0..9_000).map(|number| format!("k{}:{number}\n", number % 100)).collect();
         target.produce(&["t", "-K", ":", "-Z"], format!("old:1\nold:2\ngone:1\ngone:\n-1:minus\n{others}"));
         let get = |arguments: &[&str]| target.run(&[&["get", "t"], arguments].concat());
-        assert_eq!(get(&["old"]).well(), "2\n");
-        assert_eq!(get(&["-1"]).well(), "minus\n");
-        assert_eq!(get(&["k7", "-f", "%k=%s"]).well(), "k7=8907");
+        assert_eq!(get(&["old"]).succeeded(), "2\n");
+        assert_eq!(get(&["-1"]).succeeded(), "minus\n");
+        assert_eq!(get(&["k7", "-f", "%k=%s"]).succeeded(), "k7=8907");
         assert_eq!(get(&["6f6c64", "--key-encoding", "hex", "--json"]).json()[0]["value"], "2");
-        assert_eq!(get(&["b2xk", "--key-encoding", "base64", "--all"]).well(), "1\n2\n");
-        assert_eq!(get(&["k7", "--all", "-A"]).well().lines().count(), 90);
-        assert_eq!(get(&["gone", "--all", "-Z"]).well(), "1\nNULL\n");
+        assert_eq!(get(&["b2xk", "--key-encoding", "base64", "--all"]).succeeded(), "1\n2\n");
+        assert_eq!(get(&["k7", "--all", "-A"]).succeeded().lines().count(), 90);
+        assert_eq!(get(&["gone", "--all", "-Z"]).succeeded(), "1\nNULL\n");
         let said = get(&["gone"]);
         assert_eq!(said.out, "");
         assert!(said.failed(4).contains("is a tombstone"));
@@ -32,15 +32,15 @@ fn the_newest_value_is_found_however_far_back_it_is() {
 #[test]
 fn keys_of_other_partitioners_are_found_on_request() {
     on_both(|target| {
-        target.run(&["topics", "create", "t", "-p", "7"]).well();
+        target.run(&["topics", "create", "t", "-p", "7"]).succeeded();
         target.produce(&["t", "-k", "a", "--partitioner", "crc32", "--timestamp", "-1h"], "crc");
         target.run(&["get", "t", "a"]).failed(4);
-        assert_eq!(target.run(&["get", "t", "a", "--partitioner", "crc32"]).well(), "crc\n");
+        assert_eq!(target.run(&["get", "t", "a", "--partitioner", "crc32"]).succeeded(), "crc\n");
         target.produce(&["t", "-k", "a", "-p", "0", "--timestamp", "-1m"], "newest");
         target.produce(&["t", "-k", "a", "-p", "6", "--timestamp", "-2h"], "oldest");
-        assert_eq!(target.run(&["get", "t", "a", "--all-partitions"]).well(), "newest\n");
-        assert_eq!(target.run(&["get", "t:6", "a"]).well(), "oldest\n");
-        assert_eq!(target.run(&["get", "t", "a", "-A", "--all"]).well(), "oldest\ncrc\nnewest\n");
+        assert_eq!(target.run(&["get", "t", "a", "--all-partitions"]).succeeded(), "newest\n");
+        assert_eq!(target.run(&["get", "t:6", "a"]).succeeded(), "oldest\n");
+        assert_eq!(target.run(&["get", "t", "a", "-A", "--all"]).succeeded(), "oldest\ncrc\nnewest\n");
     });
 }
 
@@ -54,9 +54,9 @@ fn values_of_open_and_aborted_transactions_do_not_count() {
     let open = Process::with_input(&mut command, &"pending\n".repeat(500));
     (0..500).for_each(|_| assert_eq!(watcher.line(), "pending"));
     for target in &targets {
-        assert_eq!(target.run(&["get", "t", "a"]).well(), "committed\n", "{}", target.0);
-        assert_eq!(target.run(&["get", "t", "a", "--uncommitted"]).well(), "pending\n");
-        assert_eq!(target.run(&["tail", "t", "-e"]).well(), "committed\n", "{}", target.0);
+        assert_eq!(target.run(&["get", "t", "a"]).succeeded(), "committed\n", "{}", target.0);
+        assert_eq!(target.run(&["get", "t", "a", "--uncommitted"]).succeeded(), "pending\n");
+        assert_eq!(target.run(&["tail", "t", "-e"]).succeeded(), "committed\n", "{}", target.0);
     }
     let tails = targets.each_ref().map(|target| target.start(&["tail", "t"]));
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "committed"));
@@ -64,7 +64,7 @@ fn values_of_open_and_aborted_transactions_do_not_count() {
     // A new producer with the same id aborts the transaction.
     targets[0].produce(&["t", "-k", "b", "--transactional-id", "x"], "next");
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "next"));
-    assert_eq!(targets.map(|target| target.run(&["get", "t", "a"]).well()), ["committed\n"; 2]);
+    assert_eq!(targets.map(|target| target.run(&["get", "t", "a"]).succeeded()), ["committed\n"; 2]);
 }
 
 #[test]
@@ -81,16 +81,16 @@ fn an_open_transaction_hides_all_later_records_however_far_back_it_begins() {
     for target in &targets {
         let said = target.run(&["get", "t", "a"]);
         assert!(said.err.contains("from offset 1 on") && said.err.contains("--uncommitted"), "{said:?}");
-        assert_eq!(said.well(), "old\n");
+        assert_eq!(said.succeeded(), "old\n");
         assert!(target.run(&["get", "t", "c"]).failed(4).contains("open transaction"));
         assert!(target.run(&["get", "t", "c", "--all"]).failed(4).contains("open transaction"));
         let said = target.run(&["get", "t", "a", "--uncommitted"]);
         assert_eq!((said.out.as_str(), said.err.as_str()), ("new\n", ""));
-        assert_eq!(target.run(&["consume", "t", "--tail", "2", "-e"]).well(), "old\n");
+        assert_eq!(target.run(&["consume", "t", "--tail", "2", "-e"]).succeeded(), "old\n");
     }
     let tails = targets.each_ref().map(|target| target.start(&["tail", "t", "-n", "2"]));
     tails.iter().for_each(|tail| assert_eq!(tail.line(), "old"));
-    open.finish().well();
+    open.finish().succeeded();
     tails.iter().for_each(|tail| assert_eq!([tail.line(), tail.line()], ["open", "new"]));
 }
 
@@ -108,7 +108,7 @@ fn a_corrupt_batch_hides_only_the_values_before_it() {
         assert_eq!((said.code, said.out.as_str()), (Some(1), ""), "{said:?}");
         let said = target.run(&["get", "t", "b"]);
         assert!(said.err.contains("older records are damaged"), "{said:?}");
-        assert_eq!(said.well(), "newest\n");
+        assert_eq!(said.succeeded(), "newest\n");
         let said = target.run(&["tail", "t", "-e"]).failed(1);
         assert!(said.contains("'klamm consume -p 0 -o 3'") || said.contains("in 'klamm consume'"), "{said}");
     }

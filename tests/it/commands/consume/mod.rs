@@ -16,7 +16,7 @@ use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
 use crate::support::ports::free_port;
-use crate::support::{Process, Said, Serving, klamm, run, run_with_input};
+use crate::support::{CommandOutput, Process, Server, klamm, run, run_with_input};
 
 /// Where commands work: the flag and its value.
 #[derive(Clone)]
@@ -35,13 +35,13 @@ impl Target {
         command
     }
 
-    fn run(&self, arguments: &[&str]) -> Said {
+    fn run(&self, arguments: &[&str]) -> CommandOutput {
         run(&mut self.command(arguments))
     }
 
     #[track_caller]
     fn produce(&self, arguments: &[&str], input: impl AsRef<[u8]>) {
-        run_with_input(&mut self.command(&[&["produce"], arguments].concat()), input).well();
+        run_with_input(&mut self.command(&[&["produce"], arguments].concat()), input).succeeded();
     }
 
     fn start(&self, arguments: &[&str]) -> Process {
@@ -57,7 +57,7 @@ fn on_both(test: impl Fn(&Target)) {
 
 /// A broker that keeps its address and its directory when it is stopped.
 struct Broker {
-    running: Option<Serving>,
+    running: Option<Server>,
     dir: TempDir,
     target: Target,
 }
@@ -72,7 +72,7 @@ impl Broker {
 
     fn start(&mut self) {
         let arguments = ["--listen", &self.target.1, "--set", "group.initial.rebalance.delay.ms=0"];
-        self.running = Some(Serving::at(self.dir.path(), &arguments));
+        self.running = Some(Server::at(self.dir.path(), &arguments));
     }
 
     fn stop(&mut self, signal: Signal) {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use super::Target;
-use crate::support::{Said, klamm, run};
+use crate::support::{CommandOutput, klamm, run};
 
 /// Runs every command that has `--where` on the topic `t`. Each prints the values, one per line.
-fn with_each_command(dir: &Path, group: &str, condition: &str) -> Vec<Said> {
+fn with_each_command(dir: &Path, group: &str, condition: &str) -> Vec<CommandOutput> {
     let commands: [&[&str]; 5] = [
         &["consume", "t", "-e"],
         &["consume", "t", "-e", "--tail", "99999"],
@@ -28,7 +28,7 @@ fn any_true_result_of_a_condition_selects() {
     for (group, condition) in [("named", r#".tags[] == "x""#), ("whole", r#".[][] == "x""#)] {
         for said in with_each_command(dir.path(), group, condition) {
             assert!(!said.err.contains("--where"), "{said:?}");
-            assert_eq!(said.well(), selected, "{condition}");
+            assert_eq!(said.succeeded(), selected, "{condition}");
         }
     }
 }
@@ -49,7 +49,7 @@ fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown()
         let counts = reports.filter_map(|line| line.split(' ').find_map(|word| word.parse::<u32>().ok()));
         assert_eq!(counts.sum::<u32>(), 3_000, "{said:?}");
         assert!(said.err.contains("skipped 1 record whose value is not JSON"), "{said:?}");
-        assert_eq!(said.well(), selected);
+        assert_eq!(said.succeeded(), selected);
     }
     let said = Target::dir(dir.path()).run(&["consume", "t", "-e", "--where", r#"(.items.sku == "a")?"#]);
     assert!(!said.err.contains("failed"), "{said:?}");
@@ -83,7 +83,9 @@ fn a_condition_that_can_never_run_is_refused_before_anything_is_committed() {
         }
     }
     assert_eq!(
-        target.run(&["consume", "t", "-e", "-g", "g", "--where", r#".level | test("err(?=or)")"#]).well(),
+        target
+            .run(&["consume", "t", "-e", "-g", "g", "--where", r#".level | test("err(?=or)")"#])
+            .succeeded(),
         record
     );
 }
@@ -94,7 +96,7 @@ fn an_assignment_in_place_of_a_comparison_gets_one_hint() {
     Target::dir(dir.path()).produce(&["t"], "{\"level\":\"info\"}\n");
     for said in with_each_command(dir.path(), "g", r#".level="error""#) {
         assert_eq!(said.err.matches("'==' compares").count(), 1, "{said:?}");
-        assert_eq!(said.well(), "{\"level\":\"info\"}\n");
+        assert_eq!(said.succeeded(), "{\"level\":\"info\"}\n");
     }
 }
 
@@ -141,7 +143,7 @@ fn values_that_are_no_json_are_counted_once_each() {
     for flags in [&[][..], &["--tail", "1"], &["-g", "g", "--commit", "before", "-c", "9"]] {
         let said = target.run(&[&["consume", "t", "-e", "--where", ".a == 1"], flags].concat());
         assert!(said.err.contains("skipped 3 records whose values are not JSON"), "{flags:?}: {said:?}");
-        assert_eq!(said.well(), "{\"a\":1}\n");
+        assert_eq!(said.succeeded(), "{\"a\":1}\n");
     }
 }
 
@@ -151,10 +153,10 @@ fn dates_without_separators_are_dates_and_what_is_no_time_is_refused_with_the_fo
     let target = Target::dir(dir.path());
     target.produce(&["t", "--timestamp", "2020-06-01"], "old\n");
     target.produce(&["t"], "new\n");
-    assert_eq!(target.run(&["consume", "t", "-e", "-o", "@20210101"]).well(), "new\n");
-    assert_eq!(target.run(&["consume", "t", "-o", "@20200101:@20210101"]).well(), "old\n");
+    assert_eq!(target.run(&["consume", "t", "-e", "-o", "@20210101"]).succeeded(), "new\n");
+    assert_eq!(target.run(&["consume", "t", "-o", "@20200101:@20210101"]).succeeded(), "old\n");
     // Whatever the time of day is, today began after the old record.
-    assert!(target.run(&["consume", "t", "-o", ":@00:00"]).well().starts_with("old\n"));
+    assert!(target.run(&["consume", "t", "-o", ":@00:00"]).succeeded().starts_with("old\n"));
     for wrong in ["@25:61", "@2021", "@0930"] {
         assert!(target.run(&["consume", "t", "-e", "-o", wrong]).failed(2).contains("a time today (09:30)"));
     }

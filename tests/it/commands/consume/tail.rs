@@ -27,7 +27,7 @@ fn write(
 
 fn words(target: &Target, line: &str) -> String {
     let arguments: Vec<&str> = ["tail", "-e"].into_iter().chain(line.split(' ')).collect();
-    target.run(&arguments).well().split_whitespace().collect::<Vec<_>>().join(" ")
+    target.run(&arguments).succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_partition_stays_in_the_order_of_its_log_whatever_its_timestamps() {
     on_both(|target| {
         write(target, "t", "1", [30, 10, 40, 20].map(|time| (0, time, time.to_string())));
         assert_eq!(words(target, "t -n 3"), "10 40 20");
-        assert_eq!(target.run(&["consume", "t", "-e", "--tail", "3"]).well(), "10\n20\n40\n");
+        assert_eq!(target.run(&["consume", "t", "-e", "--tail", "3"]).succeeded(), "10\n20\n40\n");
     });
 }
 
@@ -85,7 +85,7 @@ fn a_partition_stays_in_the_order_of_its_log_whatever_its_timestamps() {
 fn history_is_merged_exactly_even_if_one_partition_is_far_ahead_of_another() {
     on_both(|target| {
         // Each partition is larger than the memory at which it is paused, and they overlap only in the middle.
-        target.run(&["topics", "create", "t", "-p", "2", "--config", "retention.ms=-1"]).well();
+        target.run(&["topics", "create", "t", "-p", "2", "--config", "retention.ms=-1"]).succeeded();
         let (value, mut expected) = ("x".repeat(100_000), Vec::new());
         for (partition, first) in [("0", 0), ("1", 401)] {
             let times: Vec<i64> = (first..).step_by(2).take(250).collect();
@@ -118,7 +118,7 @@ fn since_is_local_time() {
         ("UTC", "30m", "new\n"),
     ] {
         let said = run(target.command(&["tail", "t", "-e", "--since", since]).env("TZ", zone));
-        assert_eq!(said.well(), expected, "{since} in {zone}");
+        assert_eq!(said.succeeded(), expected, "{since} in {zone}");
     }
 }
 
@@ -138,12 +138,12 @@ fn topics_and_partitions_that_appear_later_are_followed_from_their_beginning() {
         target.produce(&["other"], "unwanted\n");
         target.produce(&["two"], "second topic\n");
         assert_eq!(matched.line(), "second topic");
-        target.run(&["topics", "alter", "t", "--partitions", "3"]).well();
+        target.run(&["topics", "alter", "t", "--partitions", "3"]).succeeded();
         target.produce(&["t", "-p", "2"], "added\n");
         both_print("added");
         for (count, last) in [("1", "0"), ("4", "3")] {
-            target.run(&["topics", "delete", "t", "--execute"]).well();
-            target.run(&["topics", "create", "t", "-p", count]).well();
+            target.run(&["topics", "delete", "t", "--execute"]).succeeded();
+            target.run(&["topics", "create", "t", "-p", count]).succeeded();
             for partition in ["0", last] {
                 target.produce(&["t", "-p", partition], format!("{partition} of {count}"));
                 both_print(&format!("{partition} of {count}"));
@@ -165,7 +165,7 @@ fn new_records_are_merged_within_the_window() {
         let witness = target.start(&["tail", "t", "-n", "+1", "--grep", "0"]);
         assert_eq!([(); 4].map(|()| witness.line()), ["10", "20", "30", "40"]);
         // A new partition ends the window.
-        target.run(&["topics", "alter", "t", "--partitions", "3"]).well();
+        target.run(&["topics", "alter", "t", "--partitions", "3"]).succeeded();
         assert_eq!([(); 4].map(|()| tail.line()), ["10", "20", "30", "40"], "{}", target.0);
     });
 }
@@ -191,12 +191,12 @@ fn the_last_records_of_kafkas_transactions_are_the_last_that_consume_prints() {
     let target = Target::dir(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean"));
     for topic in ["transactions", "open-transaction"] {
         for flags in [&["-f", "%o %a{transactional-bit} %x %s\\n"][..], &["--json", "--uncommitted"]] {
-            let all = target.run(&[&["consume", topic, "-e", "-p", "0"], flags].concat()).well();
+            let all = target.run(&[&["consume", topic, "-e", "-p", "0"], flags].concat()).succeeded();
             let all: Vec<&str> = all.lines().collect();
             for count in [1, 2, 5, 100] {
                 let last = target
                     .run(&[&["tail", topic, "-e", "-p", "0", "-n", &count.to_string()], flags].concat())
-                    .well();
+                    .succeeded();
                 assert_eq!(
                     last.lines().collect::<Vec<_>>(),
                     all[all.len().saturating_sub(count)..],
@@ -222,5 +222,5 @@ fn a_terminal_gets_time_position_key_and_colors() {
     assert_eq!(show(&["--color", "never"], [].into()), plain);
     assert!(show(&[], [].into()).contains("\x1b[38;5;32m\"a\"\x1b[0m"));
     assert_eq!(show(&["-f", "%k"], [].into()), "k\\x1b[2J");
-    assert_eq!(target.run(&["tail", "t", "-e"]).well(), "{\"a\":1}\n");
+    assert_eq!(target.run(&["tail", "t", "-e"]).succeeded(), "{\"a\":1}\n");
 }

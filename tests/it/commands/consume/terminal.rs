@@ -69,8 +69,8 @@ fn pipes_and_raw_get_the_exact_bytes() {
 fn metrics_escape_the_name_of_a_group_on_a_terminal_alone() {
     let broker = Broker::new();
     broker.target.produce(&["t"], "1\n");
-    broker.target.run(&["consume", "t", "-e", "-g", "red\x1b[31m"]).well();
+    broker.target.run(&["consume", "t", "-e", "-g", "red\x1b[31m"]).succeeded();
     let shown = String::from_utf8(on_terminal(&broker.target, &["metrics"])).unwrap();
     assert!(shown.contains("red\\x1b[31m") && !shown.contains('\x1b'), "{shown:?}");
-    assert!(broker.target.run(&["metrics"]).well().contains("red\x1b[31m"));
+    assert!(broker.target.run(&["metrics"]).succeeded().contains("red\x1b[31m"));
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{Desk, batch, marker, segment};
-use crate::support::{Serving, run};
+use crate::support::{Server, run};
 
 #[test]
 fn segments_that_are_not_named_are_not_missing() {
@@ -19,7 +19,7 @@ fn segments_that_are_not_named_are_not_missing() {
         {
             let said = desk.klamm(&[&["consume"], files, flags].concat());
             assert_eq!(said.err, "", "{files:?} {flags:?}");
-            assert_eq!(said.well(), expected, "{files:?} {flags:?}");
+            assert_eq!(said.succeeded(), expected, "{files:?} {flags:?}");
         }
     }
     fs::remove_file(desk.path(&second)).unwrap();
@@ -40,19 +40,22 @@ fn a_read_that_starts_within_a_missing_segment_names_that_segment() {
 
 #[test]
 fn a_local_log_does_not_replace_a_topic_of_its_name() {
-    let (desk, broker) = (Desk::new(), Serving::start(&[]));
+    let (desk, broker) = (Desk::new(), Server::start(&[]));
     let address = broker.address().to_string();
     desk.save(&segment("logs-1", 0), batch(0, None, &["file"]));
     desk.save("lines", "topic\n");
     desk.save("client.properties", format!("bootstrap.servers={address}\n"));
-    desk.klamm(&["produce", "logs-1", "lines", "-b", &address]).well();
-    desk.klamm(&["produce", "logs-1", "lines", "-d", "d"]).well();
+    desk.klamm(&["produce", "logs-1", "lines", "-b", &address]).succeeded();
+    desk.klamm(&["produce", "logs-1", "lines", "-d", "d"]).succeeded();
     for (variable, value) in [("KLAMM_BOOTSTRAP", address.as_str()), ("KLAMM_DIR", "d")] {
         for (name, expected) in [("logs-1", "topic\n"), ("./logs-1", "file\n")] {
-            assert_eq!(run(desk.command(&["consume", name, "-e"]).env(variable, value)).well(), expected);
+            assert_eq!(
+                run(desk.command(&["consume", name, "-e"]).env(variable, value)).succeeded(),
+                expected
+            );
         }
     }
     let said = desk.klamm(&["consume", "logs-1", "-e", "-F", "client.properties"]);
     assert!(said.err.contains("write ./logs-1"), "{said:?}");
-    assert_eq!(said.well(), "topic\n");
+    assert_eq!(said.succeeded(), "topic\n");
 }

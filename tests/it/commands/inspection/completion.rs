@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use super::{Desk, of_kafka};
-use crate::support::{KLAMM, Serving, run};
+use crate::support::{KLAMM, Server, run};
 
 /// The names at the `|` in `line`; `None` if the shell completes something else there.
 fn names(desk: &Desk, line: &str) -> Option<String> {
@@ -13,7 +13,7 @@ fn names(desk: &Desk, line: &str) -> Option<String> {
         desk.command(&["completions", "zsh", "--line", &format!("klamm {typed}"), "--rest", rest]);
     let said = run(command.env("XDG_CONFIG_HOME", desk.path("")).env("D", of_kafka("clean")));
     assert_eq!(said.err, "", "{line}");
-    (said.code != Some(4)).then(|| said.well().lines().collect::<Vec<_>>().join(" "))
+    (said.code != Some(4)).then(|| said.succeeded().lines().collect::<Vec<_>>().join(" "))
 }
 
 #[test]
@@ -55,9 +55,9 @@ fn a_cluster_that_does_not_answer_has_no_names() {
 
 #[test]
 fn bash_gets_odd_group_names_quoted() {
-    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let (broker, desk) = (Server::start(&[]), Desk::new());
     desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
-    broker.ask(&["topics", "create", "t"]).well();
+    broker.run(&["topics", "create", "t"]).succeeded();
     for group in ["a b", "a$(touch x)", "a\x1b[2J", "--execute"] {
         desk.klamm(&[
             "groups",
@@ -71,7 +71,7 @@ fn bash_gets_odd_group_names_quoted() {
             group,
             "t",
         ])
-        .well();
+        .succeeded();
     }
     assert_eq!(names(&desk, "top -b |").unwrap(), "@prod");
     assert_eq!(names(&desk, "consume t -b @prod --timeout=90s --group=a\\ |").unwrap(), "--group=a b");
@@ -79,14 +79,14 @@ fn bash_gets_odd_group_names_quoted() {
         _klamm "$0" "" @prod; printf '%s\n' "${COMPREPLY[@]}""#;
     let mut bash = Command::new("bash");
     bash.args(["-c", script, KLAMM]).current_dir(desk.path(""));
-    assert_eq!(run(bash.env("XDG_CONFIG_HOME", desk.path(""))).well(), "a\\ b\na\\$\\(touch\\ x\\)\n");
+    assert_eq!(run(bash.env("XDG_CONFIG_HOME", desk.path(""))).succeeded(), "a\\ b\na\\$\\(touch\\ x\\)\n");
     assert!(!desk.path("x").exists());
 }
 
 #[test]
 fn no_script_offers_a_hidden_option() {
     for shell in ["bash", "zsh", "fish", "elvish", "powershell"] {
-        let script = Desk::new().klamm(&["completions", shell]).well();
+        let script = Desk::new().klamm(&["completions", shell]).succeeded();
         assert!(script.contains("skip-damaged") && !script.contains("For the scripts"), "{shell}");
         assert_eq!(
             script.matches("--rest ").count(),

@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use super::{Desk, copy, of_kafka, segment};
-use crate::support::{KLAMM, Said, run};
+use crate::support::{CommandOutput, KLAMM, run};
 
 impl Desk {
     /// Creates the topic `t`, in which each `produce` starts a segment.
@@ -13,7 +13,7 @@ impl Desk {
         let desk = Self::new();
         let settings = settings.iter().chain(&["segment.ms=1"]).flat_map(|setting| ["--config", setting]);
         let line = ["topics", "create", "t", "-p", "2", "-d", "d"].into_iter().chain(settings);
-        desk.klamm(&line.collect::<Vec<_>>()).well();
+        desk.klamm(&line.collect::<Vec<_>>()).succeeded();
         desk
     }
 
@@ -23,11 +23,11 @@ impl Desk {
             "input",
             (0..count).map(|number| format!("{name}{number}:{name}{number}\n")).collect::<String>(),
         );
-        run(&mut self.command(&["produce", "t", "input", "-K", ":", "-p", partition, "-d", "d"])).well();
+        run(&mut self.command(&["produce", "t", "input", "-K", ":", "-p", partition, "-d", "d"])).succeeded();
     }
 
     /// What each reader says about partition 0.
-    fn read_all(&self) -> [Said; 5] {
+    fn read_all(&self) -> [CommandOutput; 5] {
         [
             &["consume", "t", "-p", "0", "-e", "-d", "d"][..],
             &["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"],
@@ -104,7 +104,7 @@ fn readers_that_start_at_the_end_report_a_lost_end() {
         let desk = Desk::with_topic(&[]);
         desk.save("input", "k:v\n");
         desk.klamm(&[&["produce", "t", "input", "-K", ":", "-p", "0", "-d", "d"], transactional].concat())
-            .well();
+            .succeeded();
         // The only record, or its marker.
         let logs = fs::read_dir(desk.path("d/t-0")).unwrap().map(|entry| entry.unwrap().path());
         let last = logs.filter(|path| path.extension().is_some_and(|it| it == "log")).max().unwrap();
@@ -216,9 +216,9 @@ fn compaction_waits_until_a_missing_segment_is_accepted() {
     desk.remove_segment(1);
     assert!(start_cleaning(&desk).contains("offset 1 is missing"));
     desk.read_all().into_iter().for_each(|said| assert_eq!(said.code, Some(3), "{said:?}"));
-    desk.klamm(&["verify", "--repair", "d"]).well();
+    desk.klamm(&["verify", "--repair", "d"]).succeeded();
     desk.produce("0", "d", 1);
-    assert_eq!(desk.klamm(&["consume", "t", "-e", "-d", "d"]).well(), "a0\nc0\nd0\n");
+    assert_eq!(desk.klamm(&["consume", "t", "-e", "-d", "d"]).succeeded(), "a0\nc0\nd0\n");
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn compaction_replaces_no_committed_record_by_one_whose_abort_is_not_indexed() {
         }
     }
     assert!(start_cleaning(&desk).contains("cannot clean"));
-    assert_eq!(desk.klamm(&["get", "t:0", "a0", "-d", "d"]).well(), "a0\n");
+    assert_eq!(desk.klamm(&["get", "t:0", "a0", "-d", "d"]).succeeded(), "a0\n");
 }
 
 #[test]
@@ -267,9 +267,9 @@ fn the_preallocated_end_of_a_log_that_was_not_shut_down_is_no_loss() {
     for said in readers.into_iter().chain([desk.klamm(&["consume", &files[0], &files[1]])]) {
         assert_eq!((said.code, said.out.as_str(), said.err.as_str()), (Some(0), "a0\na1\nb0\nb1\n", ""));
     }
-    verified.well();
+    verified.succeeded();
     for view in ["--summary", "--batches", "--next-intact", "--deep-iteration", "--hex"] {
-        desk.klamm(&["dump-segment", &files[1], view]).well();
+        desk.klamm(&["dump-segment", &files[1], view]).succeeded();
     }
 }
 

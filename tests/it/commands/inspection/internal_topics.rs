@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{Desk, of_kafka};
-use crate::support::Serving;
+use crate::support::Server;
 
 #[test]
 fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {
@@ -31,11 +31,14 @@ fn kafkas_internal_topics_are_decoded_as_dump_segment_decodes_them() {
 
 #[test]
 fn a_brokers_committed_offsets_can_be_selected_by_their_fields() {
-    let broker = Serving::start(&[]);
-    broker.ask(&["topics", "create", "t"]).well();
-    broker.ask(&["groups", "reset", "billing", "t", "--to", "earliest", "--execute"]).well();
+    let broker = Server::start(&[]);
+    broker.run(&["topics", "create", "t"]).succeeded();
+    broker.run(&["groups", "reset", "billing", "t", "--to", "earliest", "--execute"]).succeeded();
     let line = ["--decode", "-e", "--where", ".data.offset == 0", "-f", "%k{.data.group} %k{.data.topic}"];
-    assert_eq!(broker.ask(&[&["consume", "__consumer_offsets"], &line[..]].concat()).well(), "billing t");
-    assert!(broker.ask(&["consume", "t", "--decode", "-e"]).failed(2).contains("__consumer_offsets"));
-    assert!(broker.ask(&["consume", "__cluster_metadata", "-e"]).failed(1).contains("-d DIR"));
+    assert_eq!(
+        broker.run(&[&["consume", "__consumer_offsets"], &line[..]].concat()).succeeded(),
+        "billing t"
+    );
+    assert!(broker.run(&["consume", "t", "--decode", "-e"]).failed(2).contains("__consumer_offsets"));
+    assert!(broker.run(&["consume", "__cluster_metadata", "-e"]).failed(1).contains("-d DIR"));
 }

@@ -77,7 +77,7 @@ fn segments_that_were_only_not_named_are_not_missing() {
     assert_eq!((said.code, said.err.as_str()), (Some(0), ""));
     remove(&desk, FOLDER, 30);
     assert!(desk.restore(&[&named[0], &named[1]]).failed(3).contains("offsets 30 to 59 are missing"));
-    desk.restore(&[FOLDER, "--from", "60"]).well();
+    desk.restore(&[FOLDER, "--from", "60"]).succeeded();
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_copy_of_a_folder_has_gaps_only_where_it_shows_compaction() {
     let desk = kafkas_directory(true);
     for folder in ["compacted-0", "segments-0"] {
         copy(&desk.path("d").join(folder), &desk.path(folder));
-        desk.restore(&[folder]).well();
+        desk.restore(&[folder]).succeeded();
     }
     remove(&desk, "segments-0", 60);
     assert!(desk.restore(&["segments-0"]).failed(3).contains("offsets 60 to 89 are missing"));
@@ -104,7 +104,7 @@ async fn compaction_explains_no_gap_where_the_cleaner_has_not_been() {
     broker.stop().await;
     let desk = Desk::new();
     copy(broker.dir(), &desk.path("d"));
-    desk.klamm(&["verify", "d"]).well();
+    desk.klamm(&["verify", "d"]).succeeded();
     remove(&desk, "d/t-0", 1);
     assert!(desk.klamm(&["dump-segment", "d/t-0"]).failed(3).contains("offsets 1 to 1 are missing"));
     let verified = desk.klamm(&["verify", "d"]);

@@ -23,7 +23,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Said, klamm, run};
+use crate::support::{CommandOutput, klamm, run};
 
 /// The options of the manual's pipeline that restores a topic from its segments.
 const RESTORE: [&str; 3] = ["--print-data-log", "--skip-record-metadata", "--json"];
@@ -52,11 +52,11 @@ impl Desk {
         command
     }
 
-    fn klamm(&self, arguments: &[&str]) -> Said {
+    fn klamm(&self, arguments: &[&str]) -> CommandOutput {
         run(&mut self.command(arguments))
     }
 
-    fn restore(&self, arguments: &[&str]) -> Said {
+    fn restore(&self, arguments: &[&str]) -> CommandOutput {
         self.klamm(&[&["dump-segment"], &RESTORE[..], arguments].concat())
     }
 }
@@ -92,7 +92,7 @@ fn marker(offset: i64, producer: i64, commits: bool) -> Vec<u8> {
 
 /// The values of the records on stdout, which must have nothing else.
 #[track_caller]
-fn values(said: &Said) -> Vec<String> {
+fn values(said: &CommandOutput) -> Vec<String> {
     let value = |line| serde_json::from_str::<Value>(line).unwrap()["value"].as_str().map(str::to_owned);
     said.out.lines().map(|line| value(line).unwrap_or_else(|| panic!("no record: {line}"))).collect()
 }

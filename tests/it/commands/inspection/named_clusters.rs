@@ -4,9 +4,9 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
 use super::Desk;
-use crate::support::{Said, Serving, run};
+use crate::support::{CommandOutput, Server, run};
 
-fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> Said {
+fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> CommandOutput {
     let mut command = desk.command(line);
     run(command
         .env("XDG_CONFIG_HOME", desk.path(""))
@@ -16,7 +16,7 @@ fn ask(desk: &Desk, line: &[&str], variables: &[(&str, &str)]) -> Said {
 
 #[test]
 fn a_name_selects_its_cluster_in_every_kind_of_command() {
-    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let (broker, desk) = (Server::start(&[]), Desk::new());
     desk.save("klamm/prod.properties", format!("bootstrap.servers={}\n", broker.address()));
     let lines: [&[&str]; 7] = [
         &["topics", "create", "t"],
@@ -28,13 +28,13 @@ fn a_name_selects_its_cluster_in_every_kind_of_command() {
         &["bench", "produce", "t", "-n", "10"],
     ];
     for line in lines {
-        ask(&desk, &[line, &["-b", "@prod"]].concat(), &[]).well();
+        ask(&desk, &[line, &["-b", "@prod"]].concat(), &[]).succeeded();
     }
-    assert_eq!(ask(&desk, &["topics", "list"], &[("KLAMM_BOOTSTRAP", "@prod")]).well(), "t\n");
+    assert_eq!(ask(&desk, &["topics", "list"], &[("KLAMM_BOOTSTRAP", "@prod")]).succeeded(), "t\n");
     desk.save("home/.config/klamm/own.properties", format!("bootstrap.servers={}\n", broker.address()));
     let home = desk.path("home");
     let variables = [("XDG_CONFIG_HOME", ""), ("HOME", home.to_str().unwrap())];
-    assert_eq!(ask(&desk, &["topics", "list", "-b", "@own"], &variables).well(), "t\n");
+    assert_eq!(ask(&desk, &["topics", "list", "-b", "@own"], &variables).succeeded(), "t\n");
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn errors_list_the_known_names_or_name_the_file() {
 
 #[test]
 fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
-    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let (broker, desk) = (Server::start(&[]), Desk::new());
     let properties = format!("bootstrap.servers={}\nsecurity.protocol=SASL_PLAINTEXT\n", broker.address());
     desk.save("klamm/prod.properties", properties);
     desk.save("plain", "security.protocol=PLAINTEXT\n");
@@ -86,7 +86,7 @@ fn the_login_of_a_clusters_registry_is_sent_only_to_that_registry() {
     let properties =
         format!("bootstrap.servers=unix:none\nschema.registry.url={url}\nbasic.auth.user.info=ann:secret\n");
     desk.save("klamm/prod.properties", properties);
-    ask(&desk, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).well();
-    ask(&desk, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).well();
+    ask(&desk, &["schemas", "list", "-b", "@prod"], &[("KLAMM_SCHEMAS", "no url")]).succeeded();
+    ask(&desk, &["schemas", "list", "-b", "@prod", "--schemas", &url], &[]).succeeded();
     assert_eq!(registry.join().unwrap(), [true, false]);
 }

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::os::unix::net::UnixListener;
 
 use super::{Desk, RESTORE, batch, segment, values};
-use crate::support::{Serving, klamm, run, run_with_input};
+use crate::support::{Server, klamm, run, run_with_input};
 
 fn log() -> Vec<u8> {
     [batch(5_000_000_000, None, &["a"]), batch(5_000_000_001, None, &["b"])].concat()
@@ -18,7 +18,7 @@ fn a_log_of_any_name_is_read_by_its_content() {
         desk.save(name, log());
         let said = desk.restore(&[name]);
         assert_eq!((values(&said), said.code), (vec!["a".to_owned(), "b".to_owned()], Some(0)), "{name}");
-        let text = desk.klamm(&["dump-segment", name]).well();
+        let text = desk.klamm(&["dump-segment", name]).succeeded();
         assert!(text.starts_with(&format!("Dumping {name}\nLog starting offset: 5000000000\n")), "{text}");
         assert_eq!(desk.klamm(&["dump-segment", name, "--summary", "--json"]).json()[0]["records"], 2);
     }
@@ -28,7 +28,7 @@ fn a_log_of_any_name_is_read_by_its_content() {
     desk.save("cut", &log()[..65]);
     desk.restore(&["cut"]).failed(3);
     desk.save("epochs", "0\n1\n3 7\n");
-    assert!(desk.klamm(&["dump-segment", "epochs"]).well().contains("epoch: 3 startOffset: 7"));
+    assert!(desk.klamm(&["dump-segment", "epochs"]).succeeded().contains("epoch: 3 startOffset: 7"));
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn standard_input_and_pipes_are_read() {
 fn a_directory_is_named_by_flag_or_environment_and_its_socket_is_no_finding() {
     let desk = Desk::new();
     desk.save("lines", "a\nb\n");
-    desk.klamm(&["produce", "t", "lines", "-d", "d"]).well();
+    desk.klamm(&["produce", "t", "lines", "-d", "d"]).succeeded();
     for name in ["d/.klamm.sock", "d/.klamm.sock.new"] {
         let _ = fs::remove_file(desk.path(name));
         UnixListener::bind(desk.path(name)).unwrap();
@@ -72,23 +72,23 @@ fn a_directory_is_named_by_flag_or_environment_and_its_socket_is_no_finding() {
     for command in ["verify", "dump-segment"] {
         let by_path = desk.klamm(&[command, "d"]);
         assert!(!by_path.out.contains("sock") && !by_path.err.contains("sock"), "{by_path:?}");
-        let whole = by_path.well();
-        assert_eq!(desk.klamm(&[command, "-d", "d"]).well(), whole);
-        assert_eq!(by_environment(&[command]).well(), whole);
-        let partition = desk.klamm(&[command, "d/t-0"]).well();
+        let whole = by_path.succeeded();
+        assert_eq!(desk.klamm(&[command, "-d", "d"]).succeeded(), whole);
+        assert_eq!(by_environment(&[command]).succeeded(), whole);
+        let partition = desk.klamm(&[command, "d/t-0"]).succeeded();
         for name in ["t", "t-0", "d/t-0"] {
-            assert_eq!(desk.klamm(&[command, "-d", "d", name]).well(), partition, "{command} {name}");
-            assert_eq!(by_environment(&[command, name]).well(), partition, "{command} {name}");
+            assert_eq!(desk.klamm(&[command, "-d", "d", name]).succeeded(), partition, "{command} {name}");
+            assert_eq!(by_environment(&[command, name]).succeeded(), partition, "{command} {name}");
         }
         assert!(desk.klamm(&[command, "-d", "d", "other"]).failed(1).contains("d/other"));
         assert!(desk.klamm(&[command]).failed(2).contains("-d DIR"));
     }
-    desk.klamm(&["verify", "--repair", "-d", "d"]).well();
+    desk.klamm(&["verify", "--repair", "-d", "d"]).succeeded();
 }
 
 #[test]
 fn a_repair_names_the_process_that_holds_the_directory() {
-    let broker = Serving::start(&[]);
+    let broker = Server::start(&[]);
     let said = broker.read(&["verify", "--repair"]).failed(1);
     assert!(said.contains(&format!("pid {}", broker.pid())) && !said.contains("-b "), "{said}");
 }
@@ -118,5 +118,5 @@ fn control_characters_are_escaped_on_a_terminal_only() {
     assert!(on_terminal(&[]).contains(r"payload: a\x1b]0;x\x07\xc2\x9bb"));
     assert!(on_terminal(&["--json"]).contains(r"a\u001b]0;x\u0007\u009bb"));
     assert!(on_terminal(&["--raw"]).contains(value));
-    assert!(desk.klamm(&["dump-segment", "--print-data-log", &name]).well().contains(value));
+    assert!(desk.klamm(&["dump-segment", "--print-data-log", &name]).succeeded().contains(value));
 }

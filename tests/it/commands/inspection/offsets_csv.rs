@@ -3,7 +3,7 @@
 use klamm_cli_admin::groups::read_offsets;
 
 use super::Desk;
-use crate::support::Serving;
+use crate::support::Server;
 
 /// Groups, and their cells.
 const NAMES: [(&str, &str); 18] = [
@@ -37,20 +37,20 @@ fn offset_of(file: &str, group: &str) -> i64 {
 
 #[test]
 fn names_are_quoted_are_no_formulas_and_come_back_exactly() {
-    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let (broker, desk) = (Server::start(&[]), Desk::new());
     let ask = |arguments: &[&str]| {
         desk.klamm(&[&arguments[..2], &["-b", broker.address()], &arguments[2..]].concat())
     };
     desk.save("lines", "x\n".repeat(NAMES.len()));
-    ask(&["produce", "t", "lines"]).well();
+    ask(&["produce", "t", "lines"]).succeeded();
     for (offset, (name, _)) in NAMES.iter().enumerate() {
-        ask(&["groups", "reset", "--to", &offset.to_string(), "--execute", "--", name, "t"]).well();
+        ask(&["groups", "reset", "--to", &offset.to_string(), "--execute", "--", name, "t"]).succeeded();
     }
-    let file = ask(&["groups", "export", "--all", "--csv"]).well();
+    let file = ask(&["groups", "export", "--all", "--csv"]).succeeded();
     desk.save("offsets.csv", &file);
     for (offset, (name, cell)) in NAMES.iter().enumerate() {
         assert!(format!("\n{file}").contains(&format!("\n{cell},t,0,{offset}\n")), "{cell}: {file}");
-        let shown = ask(&["groups", "reset", "--from-file", "offsets.csv", "--csv", "--", name]).well();
+        let shown = ask(&["groups", "reset", "--from-file", "offsets.csv", "--csv", "--", name]).succeeded();
         assert_eq!(shown, format!("t,0,{offset}\n"), "{name:?}");
     }
 }
@@ -58,11 +58,11 @@ fn names_are_quoted_are_no_formulas_and_come_back_exactly() {
 #[test]
 fn a_topic_that_begins_with_a_hyphen_is_no_formula_either() {
     let desk = Desk::new();
-    desk.klamm(&["topics", "create", "-d", "d", "--", "-t"]).well();
+    desk.klamm(&["topics", "create", "-d", "d", "--", "-t"]).succeeded();
     for file in ["-t,0,0\n", "\"'-t\",0,0\n", "'-t,0,0\n"] {
         desk.save("offsets.csv", file);
         let shown = desk.klamm(&["groups", "reset", "g", "--from-file", "offsets.csv", "--csv", "-d", "d"]);
-        assert_eq!(shown.well(), "\"'-t\",0,0\n");
+        assert_eq!(shown.succeeded(), "\"'-t\",0,0\n");
     }
 }
 

@@ -1,7 +1,7 @@
 //! The dump that `produce --json` takes has every intact, committed record once, and no other.
 
 use super::{Desk, batch, marker, segment, values};
-use crate::support::Said;
+use crate::support::CommandOutput;
 
 fn flipped(mut batch: Vec<u8>) -> Vec<u8> {
     *batch.last_mut().unwrap() ^= 1;
@@ -19,8 +19,8 @@ fn records_of_corrupt_batches_are_left_out_and_counted() {
     assert_eq!(values(&said), ["a", "b"]);
     desk.save("dumped.json", &said.out);
     assert!(said.failed(3).contains("skipped 2 records of corrupt batches"));
-    desk.klamm(&["produce", "p", "--json", "dumped.json", "-d", "new"]).well();
-    assert_eq!(desk.klamm(&["consume", "p", "-e", "-d", "new"]).well(), "a\nb\n");
+    desk.klamm(&["produce", "p", "--json", "dumped.json", "-d", "new"]).succeeded();
+    assert_eq!(desk.klamm(&["consume", "p", "-e", "-d", "new"]).succeeded(), "a\nb\n");
     // With its metadata a record says itself that it is not valid.
     let whole = desk.klamm(&["dump-segment", "p-0", "--print-data-log", "--json"]);
     assert_eq!(whole.out.matches(r#""valid":false"#).count(), 2, "{whole:?}");
@@ -57,7 +57,7 @@ fn aborted_and_open_transactions_are_left_out_wherever_their_markers_are() {
         assert_eq!(values(&said), ["two", "plain", "one"], "{paths:?}");
         assert!(said.err.contains("skipped 2 records of aborted transactions"), "{said:?}");
         assert!(said.err.contains("skipped 1 record of transactions that are still open"), "{said:?}");
-        said.well();
+        said.succeeded();
     }
     assert_eq!(values(&desk.restore(&[&segment("t-0", 0)])), ["two", "plain"], "the folder has the markers");
     assert_eq!(values(&desk.restore(&["t-0", "--to", "3"])), ["two"]);
@@ -98,7 +98,7 @@ fn a_corrupt_batch_that_is_no_marker_costs_no_transaction_around_it() {
 fn kafkas_transactions_are_restored_as_a_consumer_reads_them() {
     let desk = Desk::new();
     let directory = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean");
-    let offsets = |said: Said| {
+    let offsets = |said: CommandOutput| {
         let mut offsets: Vec<_> =
             said.json().iter().map(|it| (it["partition"].as_i64(), it["offset"].as_i64())).collect();
         offsets.sort_unstable();

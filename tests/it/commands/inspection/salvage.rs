@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::FileExt as _;
 
 use super::{Desk, batch, copy, marker, of_kafka, segment};
-use crate::support::{Said, Serving, run};
+use crate::support::{CommandOutput, Server, run};
 
 /// Ten records from `first` on, whose values are their offsets.
 fn ten(first: i64) -> Vec<u8> {
@@ -17,7 +17,7 @@ fn segments() -> Vec<Vec<u8>> {
     (0..3).map(|index| (0..4).flat_map(|batch| ten(index * 40 + batch * 10)).collect()).collect()
 }
 
-fn salvage(segments: &[Vec<u8>]) -> Said {
+fn salvage(segments: &[Vec<u8>]) -> CommandOutput {
     let desk = Desk::new();
     for (index, bytes) in (0..).zip(segments) {
         desk.save(&segment("d/t-0", index * 40), bytes);
@@ -63,12 +63,12 @@ fn zeros_cuts_and_missing_segments_are_listed() {
     check(&|all| all[0].truncate(size * 3 - 1), 20..40, "lost 20 offsets: 20 to 39");
     check(&|all| all[2].truncate(size * 4 - 1), 110..120, "lost 10 offsets: 110 to 119");
     check(&|all| all[1].clear(), 40..80, "lost 40 offsets: 40 to 79");
-    assert_eq!(salvage(&segments()).well(), all_but(0..0));
+    assert_eq!(salvage(&segments()).succeeded(), all_but(0..0));
 }
 
 #[test]
 fn damage_to_indexes_checkpoints_and_metadata_hides_no_record() {
-    let expected = Desk::new().klamm(&["consume", "segments", "-e", "-d", &of_kafka("clean")]).well();
+    let expected = Desk::new().klamm(&["consume", "segments", "-e", "-d", &of_kafka("clean")]).succeeded();
     let mut expected: Vec<&str> = expected.lines().collect();
     expected.sort_unstable();
     let index = "segments-0/00000000000000000000.index";
@@ -110,7 +110,7 @@ fn only_records_that_are_known_to_be_committed_are_printed() {
     }
     let said = salvage(&[log.concat()]);
     assert!(said.err.contains("skipped 1 offset of open transactions"), "{said:?}");
-    assert_eq!(said.well(), "a\nb\nc\n");
+    assert_eq!(said.succeeded(), "a\nb\nc\n");
 }
 
 #[test]
@@ -134,12 +134,12 @@ fn a_partition_directory_or_a_segment_is_read_however_it_is_named() {
         &["any", "-d", "old.bak"],
     ];
     for line in lines {
-        assert_eq!(desk.klamm(&[&["consume"], line].concat()).well(), expected, "{line:?}");
+        assert_eq!(desk.klamm(&[&["consume"], line].concat()).succeeded(), expected, "{line:?}");
     }
     let piped = run(desk.command(&["consume", "-"]).stdin(fs::File::open(desk.path("old.bak")).unwrap()));
-    assert_eq!(piped.well(), expected);
-    assert_eq!(desk.klamm(&["consume", &name, "-o", "-1", "-f", "%t %p %o"]).well(), "t 0 79");
-    assert_eq!(desk.klamm(&["consume", "./old.bak", "--tail", "1"]).well(), "079\n");
+    assert_eq!(piped.succeeded(), expected);
+    assert_eq!(desk.klamm(&["consume", &name, "-o", "-1", "-f", "%t %p %o"]).succeeded(), "t 0 79");
+    assert_eq!(desk.klamm(&["consume", "./old.bak", "--tail", "1"]).succeeded(), "079\n");
     assert!(desk.klamm(&["consume", "./d"]).failed(2).contains("-d ./d"));
     assert!(desk.klamm(&["consume", "u", "-d", "d/t-0"]).failed(1).contains("belongs to topic t"));
     desk.save("cut", &bytes[..bytes.len() - 1]);
@@ -151,30 +151,34 @@ fn kafkas_sound_partitions_read_the_same_by_themselves() {
     let desk = Desk::new();
     for topic in ["compacted", "transactions", "trimmed", "segments", "codec-zstd"] {
         let whole =
-            desk.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).well();
+            desk.klamm(&["consume", topic, "-p", "0", "-e", "--json", "-d", &of_kafka("clean")]).succeeded();
         let folder = of_kafka(&format!("clean/{topic}-0"));
-        assert_eq!(desk.klamm(&["consume", &folder, "--json", "--skip-damaged"]).well(), whole, "{topic}");
+        assert_eq!(
+            desk.klamm(&["consume", &folder, "--json", "--skip-damaged"]).succeeded(),
+            whole,
+            "{topic}"
+        );
         copy(folder.as_ref(), &desk.path(&format!("{topic}-0")));
         // Only the log directory knows which records were deleted from the first segment.
-        let alone = desk.klamm(&["consume", &format!("./{topic}-0"), "--json"]).well();
+        let alone = desk.klamm(&["consume", &format!("./{topic}-0"), "--json"]).succeeded();
         assert!(alone == whole || (topic == "trimmed" && alone.ends_with(&whole)), "{topic}");
     }
 }
 
 #[test]
 fn corrupt_batches_that_a_broker_sends_are_skipped() {
-    let (broker, desk) = (Serving::start(&[]), Desk::new());
+    let (broker, desk) = (Server::start(&[]), Desk::new());
     let (log, mut starts) = (broker.dir().join(segment("t-0", 0)), Vec::new());
     for lines in ["0\n1\n", "2\n3\n4\n", "5\n", "6\n7\n", "8\n"] {
         starts.push(log.metadata().map_or(0, |file| file.len()));
         desk.save("lines", lines);
-        desk.klamm(&["produce", "t", "lines", "-X", "linger.ms=10000", "-b", broker.address()]).well();
+        desk.klamm(&["produce", "t", "lines", "-X", "linger.ms=10000", "-b", broker.address()]).succeeded();
     }
     let file = fs::OpenOptions::new().write(true).open(log).unwrap();
     for damaged in [1, 3] {
         file.write_all_at(b"x", starts[damaged] + 67).unwrap();
     }
-    let said = broker.ask(&["consume", "t", "--skip-damaged"]);
+    let said = broker.run(&["consume", "t", "--skip-damaged"]);
     assert_eq!(said.out, "0\n1\n5\n8\n", "{said:?}");
     let err = said.failed(3);
     assert!(err.contains("offsets 2 to 4 are") && err.contains("offsets 6 to 7 are"), "{err}");

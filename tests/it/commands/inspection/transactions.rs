@@ -55,6 +55,6 @@ fn a_log_of_many_small_transactions_is_read_a_few_times_at_most() {
     let counters = run(shell.args(["-c", script, KLAMM]).current_dir(desk.path("")));
     assert_eq!(fs::read_to_string(desk.path("records")).unwrap().lines().count(), 15_000);
     let read: usize =
-        counters.well().lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap();
+        counters.succeeded().lines().find_map(|line| line.strip_prefix("rchar: ")).unwrap().parse().unwrap();
     assert!(read < 20 * log.len(), "{read} bytes were read, of a log of {}", log.len());
 }

@@ -50,9 +50,10 @@ fn a_format_prints_what_consume_prints() {
     let (desk, dir) = (Desk::new(), of_kafka("clean"));
     for topic in ["codec-lz4", "transactions", "append-time"] {
         for format in ["%t %p %o %T %e %x %k{hex} %s{hex} %H %i\\n", "json"] {
-            let consumed = desk.klamm(&["consume", topic, "-p", "0", "-e", "-d", &dir, "-f", format]).well();
+            let consumed =
+                desk.klamm(&["consume", topic, "-p", "0", "-e", "-d", &dir, "-f", format]).succeeded();
             assert_eq!(
-                desk.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).well(),
+                desk.klamm(&["dump-segment", &format!("{dir}/{topic}-0"), "-f", format]).succeeded(),
                 consumed
             );
         }

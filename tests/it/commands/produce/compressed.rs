@@ -50,7 +50,7 @@ fn another_format_is_refused_before_anything_is_sent() {
     let [gzip, xz] = files(&folder, [GZIP, b"\xfd7zXZ\0..."]);
     let said = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
     assert!(said.contains("log.1") && said.contains("xzcat"), "{said}");
-    assert_eq!(dir.klamm(&["topics", "list"], b"").well(), "");
+    assert_eq!(dir.klamm(&["topics", "list"], b"").succeeded(), "");
 }
 
 #[test]

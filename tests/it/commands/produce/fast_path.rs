@@ -1,7 +1,7 @@
 //! The fast path for delimited records has the results of the general path, which `--tee` selects.
 
 use super::LogDir;
-use crate::support::Said;
+use crate::support::CommandOutput;
 use crate::support::random::Random;
 
 /// Options, each of which is given or not.
@@ -49,8 +49,9 @@ fn records_errors_and_exit_codes_are_those_of_the_general_path() {
         }
         arguments.extend(options.concat());
         let [fast, general] = [(&dirs[0], None), (&dirs[1], Some("--tee"))].map(|(dir, tee)| {
-            dir.klamm(&["topics", "create", &topic, "-p", "3"], b"").well();
-            let Said { code, err: said, .. } = dir.klamm(&[&arguments[..], tee.as_slice()].concat(), &input);
+            dir.klamm(&["topics", "create", &topic, "-p", "3"], b"").succeeded();
+            let CommandOutput { code, err: said, .. } =
+                dir.klamm(&[&arguments[..], tee.as_slice()].concat(), &input);
             let records = dir.consume(&topic, "%p %o %T %K %k{hex} %V %v{hex}\\n");
             let mut records: Vec<String> = records.lines().map(str::to_owned).collect();
             records.sort();

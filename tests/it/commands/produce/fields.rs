@@ -1,7 +1,7 @@
 //! `--key-field` and `--timestamp-field`.
 
 use super::{LogDir, run_with};
-use crate::support::{Serving, klamm};
+use crate::support::{Server, klamm};
 
 const FIELDS: [&str; 4] = ["--key-field", ".user", "--timestamp-field", ".ts"];
 
@@ -14,9 +14,10 @@ fn keys_and_times_come_from_the_values_in_a_directory_and_on_a_broker() {
     dir.produce(&[&["t"][..], &FIELDS].concat(), input.as_bytes());
     assert_eq!(dir.consume("t", "%k %T|"), expected);
     assert_eq!(dir.consume("t", "%v\\n"), input.replace("\n\n", "\n"));
-    let broker = Serving::start(&[]);
-    run_with(klamm().args(["produce", "t", "-b", broker.address()]).args(FIELDS), input.as_bytes()).well();
-    assert_eq!(broker.ask(&["consume", "t", "-e", "-f", "%k %T|"]).well(), expected);
+    let broker = Server::start(&[]);
+    run_with(klamm().args(["produce", "t", "-b", broker.address()]).args(FIELDS), input.as_bytes())
+        .succeeded();
+    assert_eq!(broker.run(&["consume", "t", "-e", "-f", "%k %T|"]).succeeded(), expected);
 }
 
 #[test]

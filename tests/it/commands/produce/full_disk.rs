@@ -37,7 +37,7 @@ async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
         producer.write(str::from_utf8(&keyed_lines(101..=5_000)).unwrap());
         let ended = producer.wait();
         let reported = 100 + ended.out.lines().count();
-        let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).well();
+        let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).succeeded();
         assert_eq!(keys.lines().count(), reported);
         (ended.failed(1), keys.lines().map(|key| key.parse().unwrap()).collect())
     });
@@ -62,12 +62,12 @@ async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
 #[tokio::test]
 async fn a_write_that_fails_on_the_leader_is_repeated_on_the_next_one() {
     let nodes = Nodes::start();
-    nodes.done(&["topics", "create", "t", "--replica-assignment", "1:2:3"], "");
+    nodes.output_of(&["topics", "create", "t", "--replica-assignment", "1:2:3"], "");
     nodes.all_in_sync("t", 3).await;
     // The second record is so much younger than the first that it begins a segment.
     std::os::unix::fs::symlink("/dev/full", nodes.dir(0).join("t-0/00000000000000000001.log")).unwrap();
-    nodes.done(&["produce", "t", "--timestamp-field", ".ts"], "{\"ts\":1}\n");
-    nodes.done(&["produce", "t"], "next\n");
+    nodes.output_of(&["produce", "t", "--timestamp-field", ".ts"], "{\"ts\":1}\n");
+    nodes.output_of(&["produce", "t"], "next\n");
     assert!(nodes.log(0).contains("No space left"), "{}", nodes.log(0));
-    assert_eq!(nodes.done(&["consume", "t", "-e"], ""), "{\"ts\":1}\nnext\n");
+    assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "{\"ts\":1}\nnext\n");
 }

@@ -13,7 +13,7 @@ fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
     assert!(said.contains("without --json each line is a value") && said.contains("30 of 30"), "{said}");
     assert_eq!(said.lines().count(), 2, "{said}");
     dir.produce(&["empty", "--json"], b"");
-    assert_eq!(dir.klamm(&["topics", "list"], b"").well(), "empty\n");
+    assert_eq!(dir.klamm(&["topics", "list"], b"").succeeded(), "empty\n");
     // Among records, each such line has a fault of its own.
     let said = dir.klamm(&["produce", "t", "--json"], b"{}\n{}\n{\"value\":\"a\"}\n{}\n").failed(1);
     assert!(["stdin:1: ", "stdin:2: ", "stdin:4: "].iter().all(|line| said.contains(line)), "{said}");
@@ -23,7 +23,7 @@ fn json_lines_that_are_no_records_get_one_hint_and_no_topic() {
 #[test]
 fn records_that_the_topic_refuses_for_one_reason_get_one_error() {
     let dir = LogDir::new();
-    dir.klamm(&["topics", "create", "keyed", "--config", "cleanup.policy=compact"], b"").well();
+    dir.klamm(&["topics", "create", "keyed", "--config", "cleanup.policy=compact"], b"").succeeded();
     for (arguments, input, words) in [
         (&["produce", "keyed"][..], "a\n", "without a key"),
         (&["produce", "keyed"], "a\nb\nc\n", "3 records, stdin:1 to stdin:3"),
@@ -53,8 +53,8 @@ fn a_denial_names_the_user_the_right_and_the_line_that_grants_it() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "a\n").unwrap();
     let path = file.path().to_str().unwrap();
-    broker.ask(&["topics", "create", "read-only", "hidden"]).well();
-    broker.ask(&["acls", "allow", "anna", "read", "topic:read-only"]).well();
+    broker.run(&["topics", "create", "read-only", "hidden"]).succeeded();
+    broker.run(&["acls", "allow", "anna", "read", "topic:read-only"]).succeeded();
     for (arguments, rights) in [
         (&["produce", "new", path][..], &["write", "create"][..]),
         (&["produce", "read-only", path], &["write"]),
@@ -72,7 +72,7 @@ fn a_denial_names_the_user_the_right_and_the_line_that_grants_it() {
                 said.contains(&format!("user anna is not authorized for operation '{right}'")),
                 "{arguments:?}: {said}"
             );
-            broker.ask(&suggested(&said, "acls allow")).well();
+            broker.run(&suggested(&said, "acls allow")).succeeded();
         }
         let said = as_anna(&guarded, arguments);
         assert!(!said.err.contains("is not authorized for operation"), "{arguments:?}: {said:?}");
@@ -96,7 +96,7 @@ fn a_topic_that_gets_one_replica_by_default_on_three_brokers_is_warned_of() {
         assert!(ended.code == Some(0), "{ended:?}");
         ended.err
     };
-    nodes.done(&["topics", "create", "all-have-joined", "-r", "3"], "");
+    nodes.output_of(&["topics", "create", "all-have-joined", "-r", "3"], "");
     for arguments in [&["produce", "t"][..], &["topics", "create", "u"]] {
         let warning = said(arguments);
         assert!(

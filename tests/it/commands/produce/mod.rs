@@ -14,10 +14,10 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::support::{Said, klamm, run};
+use crate::support::{CommandOutput, klamm, run};
 
 /// Runs a command with `input` on its stdin.
-fn run_with(command: &mut Command, input: &[u8]) -> Said {
+fn run_with(command: &mut Command, input: &[u8]) -> CommandOutput {
     let mut file = tempfile::tempfile().unwrap();
     file.write_all(input).unwrap();
     file.rewind().unwrap();
@@ -32,7 +32,7 @@ impl LogDir {
         Self(tempfile::tempdir().unwrap())
     }
 
-    fn klamm(&self, arguments: &[&str], input: &[u8]) -> Said {
+    fn klamm(&self, arguments: &[&str], input: &[u8]) -> CommandOutput {
         run_with(klamm().args(arguments).arg("-d").arg(self.0.path()), input)
     }
 
@@ -46,7 +46,7 @@ impl LogDir {
 
     #[track_caller]
     fn consume(&self, topic: &str, format: &str) -> String {
-        self.klamm(&["consume", topic, "-e", "-f", format], b"").well()
+        self.klamm(&["consume", topic, "-e", "-f", format], b"").succeeded()
     }
 }
 

@@ -7,7 +7,7 @@ use nix::pty::{OpenptyResult, openpty};
 use nix::sys::signal::Signal;
 
 use super::{LogDir, run_with};
-use crate::support::{Process, Serving, klamm};
+use crate::support::{Process, Server, klamm};
 
 #[test]
 fn a_rate_spaces_the_records_and_their_timestamps() {
@@ -45,14 +45,14 @@ fn on_a_terminal_it_says_that_it_waits() {
     assert!(notice.contains("waiting for input") && notice.contains("Ctrl-D"), "{notice}");
     let mut keyboard = File::from(master);
     keyboard.write_all(b"typed\n\x04").unwrap();
-    producer.wait().well();
+    producer.wait().succeeded();
     assert_eq!(dir.consume("t", "%v|"), "typed|");
 }
 
 /// A broker that lets a client send one second's worth of `rate` at once.
-fn with_quota(rate: &str) -> Serving {
-    let broker = Serving::start(&["--set", "quota.window.num=2"]);
-    broker.ask(&["quotas", "set", "client", &format!("producer_byte_rate={rate}")]).well();
+fn with_quota(rate: &str) -> Server {
+    let broker = Server::start(&["--set", "quota.window.num=2"]);
+    broker.run(&["quotas", "set", "client", &format!("producer_byte_rate={rate}")]).succeeded();
     broker
 }
 
@@ -64,7 +64,7 @@ fn under_a_quota_it_takes_longer_than_its_timeouts_and_writes_everything() {
     let said =
         run_with(klamm().args(["produce", "t", "-b", broker.address()]).args(timeouts), input.as_bytes());
     assert!(said.code == Some(0) && said.err.contains("quota") && said.err.lines().count() == 1, "{said:?}");
-    assert!(broker.ask(&["consume", "t", "-e"]).well() == input);
+    assert!(broker.run(&["consume", "t", "-e"]).succeeded() == input);
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn a_second_ctrl_c_ends_the_wait_for_a_quota() {
         producer.signal(Signal::SIGINT);
     }
     let rest = producer.wait().failed(130);
-    let written = broker.ask(&["consume", "t", "-e"]).well().lines().count();
+    let written = broker.run(&["consume", "t", "-e"]).succeeded().lines().count();
     assert!(rest.contains(&format!("interrupted: {written} lines written\n")), "{rest}");
     assert!(rest.contains(&format!("{} more records were not acknowledged", 500 - written)), "{rest}");
 }

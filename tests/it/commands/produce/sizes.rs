@@ -1,7 +1,7 @@
 //! Large records: the limit is on the record, and a refusal is quick and names all that has to be raised.
 
 use super::{LogDir, run_with, suggested};
-use crate::support::{Serving, klamm};
+use crate::support::{Server, klamm};
 
 #[test]
 fn json_copies_the_largest_records_whatever_their_encoding_costs() {
@@ -10,7 +10,7 @@ fn json_copies_the_largest_records_whatever_their_encoding_costs() {
     dir.produce(&["a", "-D", ""], &vec![0x01; 1_040_000]);
     let headers = format!("120000 {}v\n", "h=;".repeat(120_000));
     dir.produce(&["a", "-f", "%H %h{%k=%v;}%v\\n"], headers.as_bytes());
-    let copy = |topic| dir.klamm(&["consume", topic, "-e", "--json"], b"").well();
+    let copy = |topic| dir.klamm(&["consume", topic, "-e", "--json"], b"").succeeded();
     let json = copy("a");
     assert_eq!(dir.produce(&["b", "--json"], json.as_bytes()), "");
     assert!(copy("b") == json.replace("{\"topic\":\"a\"", "{\"topic\":\"b\""));
@@ -19,7 +19,7 @@ fn json_copies_the_largest_records_whatever_their_encoding_costs() {
 #[test]
 fn json_sends_what_the_topic_takes_unless_max_request_size_is_set() {
     let dir = LogDir::new();
-    dir.klamm(&["topics", "create", "t", "--config", "max.message.bytes=4MiB"], b"").well();
+    dir.klamm(&["topics", "create", "t", "--config", "max.message.bytes=4MiB"], b"").succeeded();
     let line = format!("{{\"topic\":\"t\",\"value\":\"{}\"}}\n", "\\u0001".repeat(3_000_000));
     dir.produce(&["--json"], line.as_bytes());
     assert_eq!(dir.consume("t", "%V"), "3000000");
@@ -33,7 +33,7 @@ fn a_file_that_is_too_large_is_sent_after_typing_the_suggested_lines() {
     let file = vec![b'x'; 3_000_000];
     let said = dir.klamm(&["produce", "t", "-D", ""], &file).failed(1);
     assert_eq!(said.matches("error").count(), 1, "{said}");
-    run_with(klamm().args(suggested(&said, "configs set")), b"").well();
+    run_with(klamm().args(suggested(&said, "configs set")), b"").succeeded();
     let setting = *suggested(&said, "produce").last().unwrap();
     dir.produce(&["t", "-D", "", "-X", setting], &file);
     assert_eq!(dir.consume("t", "%V"), "3000000");
@@ -53,7 +53,7 @@ fn deeply_nested_json_is_an_error_of_its_line() {
 #[test]
 fn only_a_record_beyond_the_brokers_request_limit_fails_and_the_limit_is_named() {
     let broker =
-        Serving::start(&["--set", "socket.request.max.bytes=100kB", "--set", "message.max.bytes=10MB"]);
+        Server::start(&["--set", "socket.request.max.bytes=100kB", "--set", "message.max.bytes=10MB"]);
     let small: String = (0..3_000).map(|number| format!("{number:0100}\n")).collect::<Vec<_>>().concat();
     for size in [500_000, 3_000_000] {
         let topic = format!("t{size}");
@@ -61,6 +61,6 @@ fn only_a_record_beyond_the_brokers_request_limit_fails_and_the_limit_is_named()
         let flags = ["-X", "max.request.size=10000000", "-b", broker.address()];
         let said = run_with(klamm().args(["produce", &topic]).args(flags), input.as_bytes()).failed(1);
         assert!(said.contains("stdin:3001 ") && said.contains("100000 (socket.request.max.bytes"), "{said}");
-        assert!(broker.ask(&["consume", &topic, "-e"]).well() == format!("{small}last\n"), "{said}");
+        assert!(broker.run(&["consume", &topic, "-e"]).succeeded() == format!("{small}last\n"), "{said}");
     }
 }

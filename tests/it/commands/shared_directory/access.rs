@@ -44,9 +44,9 @@ fn a_command_has_all_rights_beside_a_broker_with_logins_and_is_audited_by_uid() 
     let dir = Dir::new();
     let audit = dir.above.path().join("audit.json");
     let mut server = dir.serve(&format!("--user anna --audit-log {} --audit-allowed", audit.display()));
-    dir.well("produce secret", "x\n");
-    dir.well("acls allow bert consume topic:secret group:g", "");
-    server.stop_with(Signal::SIGTERM).well();
+    dir.output_of("produce secret", "x\n");
+    dir.output_of("acls allow bert consume topic:secret group:g", "");
+    server.stop_with(Signal::SIGTERM).succeeded();
     let (log, principal) = (fs::read_to_string(audit).unwrap(), format!("\"Uid:{}\"", geteuid()));
     for request in ["Produce", "CreateAcls"] {
         assert!(
@@ -68,7 +68,7 @@ pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)>
     fs::set_permissions(dir.above.path(), fs::Permissions::from_mode(0o755)).unwrap();
     // The build may lie where other users cannot go.
     let program = dir.above.path().join("klamm");
-    run(Command::new("cp").arg(KLAMM).arg(&program)).well();
+    run(Command::new("cp").arg(KLAMM).arg(&program)).succeeded();
     Some((dir, move |dir: &Dir, uid: u32, line: &str| {
         let mut command = Command::new(&program);
         command.args(line.split(' ')).arg("-d").arg(&dir.path).uid(uid).gid(uid).current_dir("/");
@@ -81,8 +81,8 @@ pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)>
 fn what_root_writes_stays_the_owners_and_a_stranger_can_only_read() {
     let Some((dir, as_user)) = of_service() else { return };
     let mut root = dir.writer("produce a");
-    dir.well("consume a -g g -e", "");
-    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").well();
+    dir.output_of("consume a -g g -e", "");
+    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").succeeded();
     assert!(
         run_with_input(&mut as_user(&dir, STRANGER, "produce a"), "stranger\n")
             .failed(1)
@@ -96,9 +96,9 @@ fn what_root_writes_stays_the_owners_and_a_stranger_can_only_read() {
 
     let mut owner = Process::start(&mut as_user(&dir, SERVICE, "produce a --report"));
     send(&mut owner, "again");
-    dir.well("produce a", "root\n");
+    dir.output_of("produce a", "root\n");
     assert_eq!(
-        run_with_input(&mut as_user(&dir, STRANGER, "consume a -e"), "").well(),
+        run_with_input(&mut as_user(&dir, STRANGER, "consume a -e"), "").succeeded(),
         "first\nowner\nagain\nroot\n"
     );
 }
@@ -109,7 +109,7 @@ fn a_new_directory_among_other_files_gets_one_warning() {
     fs::create_dir(&dir.path).unwrap();
     fs::write(dir.path.join("notes.txt"), "mine").unwrap();
     let said = [dir.run("produce a", "x\n"), dir.run("produce a", "y\n")].map(|output| {
-        output.well();
+        output.succeeded();
         output.err
     });
     assert!(said[0].contains("other files such as notes.txt") && said[1].is_empty(), "{said:?}");
@@ -123,16 +123,16 @@ fn folders_that_only_have_names_like_partitions_are_left_alone() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "mine").unwrap();
     }
-    dir.well("produce a", "x\n");
-    dir.well("produce a", "y\n");
+    dir.output_of("produce a", "x\n");
+    dir.output_of("produce a", "y\n");
     assert!(files.iter().all(|file| file.exists()), "{:?}", entries(&dir.path));
-    assert_eq!(dir.well("consume a -e", ""), "x\ny\n");
+    assert_eq!(dir.output_of("consume a -e", ""), "x\ny\n");
 }
 
 #[test]
 fn a_partition_of_another_user_is_named_with_the_remedy() {
     let Some((dir, as_user)) = of_service() else { return };
-    dir.well("produce a", "x\n");
+    dir.output_of("produce a", "x\n");
     chown(dir.path.join("a-0"), Some(0), Some(0)).unwrap();
     let said = run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "y\n").failed(1);
     assert!(said.contains("a-0 belongs to uid 0") && said.contains("chown -R"), "{said}");

@@ -12,13 +12,13 @@ const NO_DEFAULT: &str = "no default retention is set";
 /// Serves the directory until retention has been applied to all of it, and returns the log.
 fn serve_a_round(dir: &Dir, flags: &str) -> String {
     let mut server = dir.serve(format!("{OFTEN} {flags}").trim_end());
-    dir.well(
+    dir.output_of(
         "topics create clock --if-not-exists --config retention.ms=1 --config cleanup.policy=delete",
         "",
     );
     // The second deletion belongs to a round that began after the first had ended.
     for _ in 0..2 {
-        dir.well("produce clock --timestamp -1h", "tick\n");
+        dir.output_of("produce clock --timestamp -1h", "tick\n");
         eventually_blocking("retention has run", || dir.run("consume clock -e", "").out.is_empty());
     }
     server.stop_with(Signal::SIGTERM).err
@@ -27,44 +27,44 @@ fn serve_a_round(dir: &Dir, flags: &str) -> String {
 /// Runs a command that writes, and returns its messages.
 fn write_elsewhere(dir: &Dir) -> String {
     let output = dir.run("produce other -k key", "x\n");
-    output.well();
+    output.succeeded();
     output.err
 }
 
 fn retention_of(dir: &Dir, topic: &str) -> String {
-    let described = dir.well(&format!("configs get topic:{topic} retention.ms"), "");
+    let described = dir.output_of(&format!("configs get topic:{topic} retention.ms"), "");
     described.lines().last().unwrap().split_whitespace().nth(1).unwrap().to_owned()
 }
 
 /// The topic `state` with one key in each of the records of several segments.
 fn write_versions(dir: &Dir, flags: &str) {
-    dir.well(
+    dir.output_of(
         &format!("topics create state --config cleanup.policy=compact --config segment.ms=1{flags}"),
         "",
     );
     for hours in [4, 3, 2] {
-        dir.well(&format!("produce state -k key --timestamp -{hours}h"), "value\n");
+        dir.output_of(&format!("produce state -k key --timestamp -{hours}h"), "value\n");
     }
 }
 
 fn versions(dir: &Dir) -> usize {
-    dir.well("consume state -e", "").lines().count()
+    dir.output_of("consume state -e", "").lines().count()
 }
 
 #[test]
 fn serve_applies_no_builtin_retention_where_commands_began_until_one_is_set() {
     let dir = Dir::new();
-    dir.well("produce old --timestamp -20d", "kept\n");
+    dir.output_of("produce old --timestamp -20d", "kept\n");
     assert_eq!(retention_of(&dir, "old"), "-1");
     let file = dir.above.path().join("server.properties");
     fs::write(&file, format!("log.dirs={}\n", dir.path.display())).unwrap();
     for flags in ["", "--set log.retention.hours=720", &format!("--config {}", file.display()), ""] {
         let log = serve_a_round(&dir, flags);
         assert_eq!(log.contains(NO_DEFAULT), !flags.contains("retention"), "{flags}: {log}");
-        assert_eq!(dir.well("consume old -e", ""), "kept\n", "{flags}");
+        assert_eq!(dir.output_of("consume old -e", ""), "kept\n", "{flags}");
     }
     serve_a_round(&dir, "--set log.retention.hours=168");
-    assert_eq!(dir.well("consume old -e", ""), "");
+    assert_eq!(dir.output_of("consume old -e", ""), "");
 }
 
 #[test]
@@ -74,25 +74,25 @@ fn only_serve_applies_the_builtin_retention_of_its_own_directory() {
     let import = dir.run("produce old --timestamp -20d", "old\n");
     assert!(import.err.contains("older than the retention of topic old (7d)"), "{import:?}");
     write_elsewhere(&dir);
-    assert_eq!(dir.well("consume old -e", ""), "old\n");
+    assert_eq!(dir.output_of("consume old -e", ""), "old\n");
     assert_eq!(retention_of(&dir, "old"), "604800000");
     serve_a_round(&dir, "");
-    assert_eq!(dir.well("consume old -e", ""), "");
+    assert_eq!(dir.output_of("consume old -e", ""), "");
 }
 
 #[test]
 fn commands_apply_the_retention_of_the_last_serve() {
     let dir = Dir::new();
     serve_a_round(&dir, "--set log.retention.minutes=60");
-    dir.well("produce aging --timestamp -2h", "old\n");
+    dir.output_of("produce aging --timestamp -2h", "old\n");
     assert_eq!(retention_of(&dir, "aging"), "3600000");
     write_elsewhere(&dir);
-    assert_eq!(dir.well("consume aging -e", ""), "");
+    assert_eq!(dir.output_of("consume aging -e", ""), "");
     let log = serve_a_round(&dir, "");
     assert!(log.contains("last served with log.retention.minutes=60"), "{log}");
-    dir.well("produce aging --timestamp -2h", "old\n");
+    dir.output_of("produce aging --timestamp -2h", "old\n");
     write_elsewhere(&dir);
-    assert_eq!(dir.well("consume aging -e", ""), "old\n");
+    assert_eq!(dir.output_of("consume aging -e", ""), "old\n");
 }
 
 #[test]
@@ -100,15 +100,15 @@ fn commands_keep_what_the_defaults_of_serve_keep_also_in_a_copy() {
     let (original, dir) = (Dir::new(), Dir::new());
     let flags = "--set log.cleanup.policy=compact --set log.cleaner.min.compaction.lag.ms=86400000";
     let mut server = original.serve(flags);
-    original.well("topics create aged --config retention.ms=1d", "");
-    original.well("produce aged -k key --timestamp -3d", "kept\n");
+    original.output_of("topics create aged --config retention.ms=1d", "");
+    original.output_of("produce aged -k key --timestamp -3d", "kept\n");
     write_versions(&original, "");
     server.stop_with(Signal::SIGTERM);
     assert!(Command::new("cp").arg("-a").arg(&original.path).arg(&dir.path).status().unwrap().success());
     assert_eq!(write_elsewhere(&dir), "");
-    assert_eq!((dir.well("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
-    assert!(dir.well("configs get topic:aged cleanup.policy", "").contains("compact"));
-    assert!(!dir.well("verify", "").contains(TOPIC_DEFAULTS_FILE));
+    assert_eq!((dir.output_of("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
+    assert!(dir.output_of("configs get topic:aged cleanup.policy", "").contains("compact"));
+    assert!(!dir.output_of("verify", "").contains(TOPIC_DEFAULTS_FILE));
 }
 
 #[test]
@@ -118,18 +118,18 @@ fn commands_do_nothing_that_depends_on_unknown_defaults() {
     for lose in losses {
         let dir = Dir::new();
         let mut server = dir.serve("--set log.cleaner.enable=false --set log.initial.task.delay.ms=3600000");
-        dir.well("topics create aged --config retention.ms=1d", "");
-        dir.well("produce aged --timestamp -3d", "kept\n");
+        dir.output_of("topics create aged --config retention.ms=1d", "");
+        dir.output_of("produce aged --timestamp -3d", "kept\n");
         write_versions(&dir, " --config min.cleanable.dirty.ratio=0");
         server.stop_with(Signal::SIGTERM);
         lose(&dir.path.join(TOPIC_DEFAULTS_FILE));
         let warning = write_elsewhere(&dir);
         assert!(warning.contains("no retention or compaction to aged and 1 other topic"), "{warning}");
-        assert_eq!((dir.well("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
-        dir.well("configs set broker log.cleanup.policy=delete", "");
-        dir.well("configs set topic:state min.compaction.lag.ms=0 delete.retention.ms=1d", "");
+        assert_eq!((dir.output_of("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
+        dir.output_of("configs set broker log.cleanup.policy=delete", "");
+        dir.output_of("configs set topic:state min.compaction.lag.ms=0 delete.retention.ms=1d", "");
         assert_eq!(write_elsewhere(&dir), "");
-        assert_eq!((dir.well("consume aged -e", "").as_str(), versions(&dir)), ("", 2));
+        assert_eq!((dir.output_of("consume aged -e", "").as_str(), versions(&dir)), ("", 2));
     }
 }
 
@@ -146,13 +146,13 @@ fn an_import_older_than_the_retention_is_kept_until_the_remedy() {
     for (flags, input) in imports {
         for is_shared in [false, true] {
             let dir = Dir::new();
-            dir.well("topics create old --config retention.ms=7d", "");
+            dir.output_of("topics create old --config retention.ms=7d", "");
             let _holder = is_shared.then(|| dir.writer("produce other"));
             let import = dir.run(&format!("produce old {flags}"), input).err;
             assert!(import.starts_with("warning: stdin:1: ") && import.lines().count() == 1, "{import}");
             let remedy = import.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap();
-            dir.well(remedy, "");
-            assert_eq!(dir.well("consume old -e", "").lines().count(), 2, "{flags}");
+            dir.output_of(remedy, "");
+            assert_eq!(dir.output_of("consume old -e", "").lines().count(), 2, "{flags}");
         }
     }
 }
@@ -160,10 +160,10 @@ fn an_import_older_than_the_retention_is_kept_until_the_remedy() {
 #[test]
 fn an_import_does_not_keep_earlier_segments() {
     let dir = Dir::new();
-    dir.well("topics create old --config retention.ms=1d --config segment.ms=1", "");
-    dir.well("produce old --timestamp -9d", "first\n");
-    dir.well("produce old --timestamp -8d", "second\n");
-    assert_eq!(dir.well("consume old -e", ""), "second\n");
+    dir.output_of("topics create old --config retention.ms=1d --config segment.ms=1", "");
+    dir.output_of("produce old --timestamp -9d", "first\n");
+    dir.output_of("produce old --timestamp -8d", "second\n");
+    assert_eq!(dir.output_of("consume old -e", ""), "second\n");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn an_import_into_a_cluster_warns_only_if_retention_would_delete_it() {
         ("compacted", "cleanup.policy=compact", false),
         ("stamped", "message.timestamp.type=LogAppendTime", false),
     ] {
-        dir.well(&format!("topics create {topic} --config {config}"), "");
+        dir.output_of(&format!("topics create {topic} --config {config}"), "");
         let import = dir.run(&format!("produce {topic} -k key --timestamp -20d -b {address}"), "old\n").err;
         let remedy = format!("'klamm configs set topic:{topic} retention.ms=-1 -b {address}'");
         assert_eq!(import.contains(&remedy), warns, "{topic}: {import}");
@@ -191,11 +191,11 @@ fn defaults_from_before_a_run_of_kafka_are_not_applied() {
     let of_kafka = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/kafka/clean");
     assert!(Command::new("cp").arg("-r").arg(of_kafka).arg(&dir.path).status().unwrap().success());
     fs::copy(earlier.path.join(TOPIC_DEFAULTS_FILE), dir.path.join(TOPIC_DEFAULTS_FILE)).unwrap();
-    let records = dir.well("consume trimmed -e", "");
+    let records = dir.output_of("consume trimmed -e", "");
     assert_ne!(retention_of(&dir, "trimmed"), "1");
     // The second command finds a registration of klamm.
     for _ in 0..2 {
         write_elsewhere(&dir);
     }
-    assert!(!records.is_empty() && dir.well("consume trimmed -e", "") == records);
+    assert!(!records.is_empty() && dir.output_of("consume trimmed -e", "") == records);
 }

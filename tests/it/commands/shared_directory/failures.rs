@@ -1,7 +1,7 @@
 //! A failed sync or write, and a segment that is removed, are final for every command that uses the directory.
 
 use super::*;
-use crate::support::{Process, Said, run, run_with_input};
+use crate::support::{CommandOutput, Process, run, run_with_input};
 
 /// Fails the syncs of topic `b`, and only in the process that loads it.
 const FAILING_SYNC: &str = r#"
@@ -25,14 +25,14 @@ fn with_failing_sync(dir: &Dir, line: &str) -> Command {
     let source = dir.above.path().join("failing.c");
     let library = source.with_extension("so");
     fs::write(&source, FAILING_SYNC).unwrap();
-    run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source])).well();
+    run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source])).succeeded();
     let mut command = dir.command(line);
     command.env("LD_PRELOAD", library);
     command
 }
 
 #[track_caller]
-fn assert_names_the_sync(output: &Said) {
+fn assert_names_the_sync(output: &CommandOutput) {
     let said = output.failed(1);
     assert!(said.contains(&format!("b-0/{FIRST_SEGMENT}: Input/output error")), "{said}");
 }
@@ -52,8 +52,8 @@ fn no_attached_command_syncs_again_after_the_holders_sync_has_failed() {
 
     let mut later = dir.writer("produce b");
     assert_names_the_sync(&suspended.stop_with(Signal::SIGCONT));
-    later.finish().well();
-    dir.well("verify", "");
+    later.finish().succeeded();
+    dir.output_of("verify", "");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn an_attached_command_fails_when_its_segment_is_lost_even_after_a_sync() {
         let dir = Dir::new();
         let _server = dir.serve("");
         let mut attached = dir.writer("produce b");
-        dir.well("produce a", "syncs everything\n");
+        dir.output_of("produce a", "syncs everything\n");
         lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
         let output = attached.finish();
         assert_eq!(output.code, Some(1), "loss {number}: {output:?}");
@@ -131,7 +131,7 @@ fn serve_acknowledges_nothing_into_a_removed_or_emptied_segment() {
         let dir = Dir::new();
         let (mut server, address) = dir.listening();
         let line = format!("produce b -b {address} -X delivery.timeout.ms=2000");
-        dir.well("produce b", "first\n");
+        dir.output_of("produce b", "first\n");
         lose(&dir.path.join("b-0").join(FIRST_SEGMENT));
         dir.run(&line, "second\n").failed(1);
         let said = server.finish().failed(1);

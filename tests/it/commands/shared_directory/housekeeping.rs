@@ -24,46 +24,46 @@ fn delete_and_trim_free_the_space_before_they_exit() {
     for holder in holders {
         let dir = Dir::new();
         let _holder = holder(&dir);
-        dir.well("produce gone", &lines(0..1_000));
-        dir.well("produce trimmed", &lines(0..1_000));
-        dir.well("topics delete gone --execute", "");
-        dir.well("offsets trim trimmed=end --execute", "");
+        dir.output_of("produce gone", &lines(0..1_000));
+        dir.output_of("produce trimmed", &lines(0..1_000));
+        dir.output_of("topics delete gone --execute", "");
+        dir.output_of("offsets trim trimmed=end --execute", "");
         assert_eq!((stored_bytes(&dir, "gone"), stored_bytes(&dir, "trimmed")), (0, 0));
-        dir.well("produce trimmed", "next\n");
-        assert_eq!(dir.well("consume trimmed -e -f %o:%s", ""), "1000:next");
+        dir.output_of("produce trimmed", "next\n");
+        assert_eq!(dir.output_of("consume trimmed -e -f %o:%s", ""), "1000:next");
     }
 }
 
 #[test]
 fn short_commands_apply_the_retention_and_compaction_that_topics_set() {
     let dir = Dir::new();
-    dir.well("topics create sized --config segment.bytes=1048576 --config retention.bytes=2000000", "");
-    dir.well("topics create newest --config segment.bytes=1048576 --config cleanup.policy=compact", "");
+    dir.output_of("topics create sized --config segment.bytes=1048576 --config retention.bytes=2000000", "");
+    dir.output_of("topics create newest --config segment.bytes=1048576 --config cleanup.policy=compact", "");
     for round in 0..10 {
-        dir.well("produce sized", &keyed(round));
-        dir.well("produce newest -K :", &keyed(round));
+        dir.output_of("produce sized", &keyed(round));
+        dir.output_of("produce newest -K :", &keyed(round));
     }
     let (sized, newest) = (stored_bytes(&dir, "sized"), stored_bytes(&dir, "newest"));
     assert!((2_000_000..3_100_000).contains(&sized) && newest < 1_200_000, "{sized} and {newest} bytes");
-    assert!(dir.well("consume newest -e -K :", "").ends_with(&keyed(9)[590 * 1_003..]));
-    dir.well("verify", "");
+    assert!(dir.output_of("consume newest -e -K :", "").ends_with(&keyed(9)[590 * 1_003..]));
+    dir.output_of("verify", "");
 }
 
 #[test]
 fn old_records_go_by_their_topics_setting_and_never_by_a_default() {
     let dir = Dir::new();
     for topic in ["kept", "aging"] {
-        dir.well(&format!("produce {topic} --timestamp -30d"), "old\n");
+        dir.output_of(&format!("produce {topic} --timestamp -30d"), "old\n");
     }
-    dir.well("configs set topic:aging retention.ms=86400000", "");
-    assert_eq!((dir.well("consume kept -e", "").as_str(), stored_bytes(&dir, "aging")), ("old\n", 0));
+    dir.output_of("configs set topic:aging retention.ms=86400000", "");
+    assert_eq!((dir.output_of("consume kept -e", "").as_str(), stored_bytes(&dir, "aging")), ("old\n", 0));
 }
 
 #[test]
 fn commands_that_read_change_no_byte() {
     let dir = Dir::new();
     let mut server = dir.serve("--topic aging,retention.ms=1");
-    dir.well("produce aging", "old\n");
+    dir.output_of("produce aging", "old\n");
     server.stop_with(Signal::SIGKILL);
     let state = || {
         Vec::from_iter(
@@ -82,7 +82,7 @@ fn commands_that_read_change_no_byte() {
         "verify",
         "topics delete aging",
     ] {
-        dir.well(line, "");
+        dir.output_of(line, "");
     }
     assert!(state() == before);
 }
@@ -90,19 +90,19 @@ fn commands_that_read_change_no_byte() {
 #[test]
 fn retention_bytes_holds_with_segments_of_the_default_size() {
     let dir = Dir::new();
-    dir.well("topics create sized --config retention.bytes=500000", "");
-    (0..4).for_each(|round| drop(dir.well("produce sized", &keyed(round))));
-    assert_eq!(dir.well("consume sized -e", ""), keyed(3));
+    dir.output_of("topics create sized --config retention.bytes=500000", "");
+    (0..4).for_each(|round| drop(dir.output_of("produce sized", &keyed(round))));
+    assert_eq!(dir.output_of("consume sized -e", ""), keyed(3));
 }
 
 #[test]
 fn pipe_copies_large_records_and_warns_of_timestamps_in_seconds() {
     let dir = Dir::new();
-    dir.well("topics create from to --config max.message.bytes=3000000", "");
+    dir.output_of("topics create from to --config max.message.bytes=3000000", "");
     let value = "x".repeat(2_000_000);
-    dir.well("produce from --json", &format!("{{\"value\":\"{value}\",\"timestamp\":1700000000}}\n"));
+    dir.output_of("produce from --json", &format!("{{\"value\":\"{value}\",\"timestamp\":1700000000}}\n"));
     let piped = dir.run("pipe from to -g copy --json -e -- cat", "");
-    piped.well();
+    piped.succeeded();
     assert!(piped.err.contains("1700000000 looks like seconds"));
-    assert!(dir.well("consume to -e -f %T:%s", "") == format!("1700000000:{value}"));
+    assert!(dir.output_of("consume to -e -f %T:%s", "") == format!("1700000000:{value}"));
 }

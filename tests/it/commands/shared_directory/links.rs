@@ -36,7 +36,7 @@ fn link_as_owner(target: &Path, link: &Path) {
 #[test]
 fn root_writes_no_file_through_a_symbolic_or_hard_link() {
     let Some((template, _)) = of_service() else { return };
-    template.well("produce a", "x\n");
+    template.output_of("produce a", "x\n");
     let (folder, secret) = of_root(&template);
     let segment = format!("a-0/{FIRST_SEGMENT}");
     let cases = [
@@ -55,7 +55,7 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
     for (name, line) in cases {
         for link in links {
             let dir = Dir::new();
-            run(Command::new("cp").arg("-a").args([&template.path, &dir.path])).well();
+            run(Command::new("cp").arg("-a").args([&template.path, &dir.path])).succeeded();
             link(&secret, &dir.path.join(name));
             let output = dir.run(line, "y\n");
             assert_untouched(&folder, &format!("{name}, {line}: {output:?}"));
@@ -74,7 +74,7 @@ fn root_writes_no_file_through_a_symbolic_or_hard_link() {
 #[test]
 fn root_creates_nothing_through_a_linked_directory_and_says_why() {
     let Some((dir, _)) = of_service() else { return };
-    dir.well("produce a", "x\n");
+    dir.output_of("produce a", "x\n");
     let (folder, _) = of_root(&dir);
     fs::remove_dir_all(dir.path.join("a-0")).unwrap();
     link_as_owner(&folder, &dir.path.join("a-0"));
@@ -118,16 +118,16 @@ fn root_passes_no_file_of_its_own_to_the_owners_socket() {
     assert!(dir.run("produce a", "linked\n").failed(1).contains(".lock is a link"));
     fs::rename(&secret, &lock).unwrap();
     assert!(dir.run("produce a", "renamed\n").failed(1).contains("the process at its socket"));
-    holder.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), "first\n");
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), "first\n");
 }
 
 #[test]
 fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
     let Some((dir, as_user)) = of_service() else { return };
-    dir.well("produce a", "first\n");
-    dir.well("produce copied", "first\n");
-    run(Command::new("chown").args(["-R", "0:0"]).arg(dir.path.join("copied-0"))).well();
+    dir.output_of("produce a", "first\n");
+    dir.output_of("produce copied", "first\n");
+    run(Command::new("chown").args(["-R", "0:0"]).arg(dir.path.join("copied-0"))).succeeded();
     let disk = dir.above.path().join("disk");
     fs::create_dir(&disk).unwrap();
     chown(&disk, Some(SERVICE), Some(SERVICE)).unwrap();
@@ -136,10 +136,10 @@ fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
     link_as_owner(&dir.path, &disk.join("link"));
 
     let (_, secret) = of_root(&dir);
-    dir.well(&format!("produce a {} -d {}", secret.display(), disk.join("link").display()), "");
-    dir.well("produce copied", "second\n");
-    dir.well("topics delete copied --execute", "");
-    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").well();
-    assert_eq!(dir.well("consume a -e", ""), format!("first\n{SECRET}owner\n"));
+    dir.output_of(&format!("produce a {} -d {}", secret.display(), disk.join("link").display()), "");
+    dir.output_of("produce copied", "second\n");
+    dir.output_of("topics delete copied --execute", "");
+    run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), format!("first\n{SECRET}owner\n"));
     assert!(entries(&disk).iter().all(|(_, file)| file.uid() == SERVICE));
 }

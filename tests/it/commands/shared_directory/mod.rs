@@ -21,7 +21,7 @@ use klamm_storage::disk::LockFile;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::support::{Process, Said, Serving, klamm, run_with_input};
+use crate::support::{CommandOutput, Process, Server, klamm, run_with_input};
 
 const FIRST_SEGMENT: &str = "00000000000000000000.log";
 
@@ -52,14 +52,14 @@ impl Dir {
         Process::start(&mut self.command(line))
     }
 
-    fn run(&self, line: &str, input: &str) -> Said {
+    fn run(&self, line: &str, input: &str) -> CommandOutput {
         run_with_input(&mut self.command(line), input)
     }
 
     /// What a command prints that succeeds.
     #[track_caller]
-    fn well(&self, line: &str, input: &str) -> String {
-        self.run(line, input).well()
+    fn output_of(&self, line: &str, input: &str) -> String {
+        self.run(line, input).succeeded()
     }
 
     /// A `produce` that has had one line acknowledged, and waits for more. The first one holds the directory.
@@ -69,12 +69,12 @@ impl Dir {
         writer
     }
 
-    fn serve(&self, flags: &str) -> Serving {
-        Serving::of(&mut self.command(format!("serve --listen 127.0.0.1:0 {flags}").trim_end()))
+    fn serve(&self, flags: &str) -> Server {
+        Server::of(&mut self.command(format!("serve --listen 127.0.0.1:0 {flags}").trim_end()))
     }
 
     /// A `serve`, and its address.
-    fn listening(&self) -> (Serving, String) {
+    fn listening(&self) -> (Server, String) {
         let server = self.serve("");
         let address = server.address().to_owned();
         (server, address)

@@ -14,32 +14,32 @@ fn many() -> String {
 fn rotate(dir: &Dir) -> Dir {
     let renamed = Dir::new();
     fs::rename(&dir.path, &renamed.path).unwrap();
-    dir.well("produce t", "successor\n");
+    dir.output_of("produce t", "successor\n");
     renamed
 }
 
 #[track_caller]
 fn assert_both_are_whole(renamed: &Dir, records: &str, successor: &Dir) {
-    assert!(renamed.well("consume t -e", "") == records, "records are missing");
-    successor.well("produce t", "again\n");
-    assert_eq!(successor.well("consume t -e", ""), "successor\nagain\n");
+    assert!(renamed.output_of("consume t -e", "") == records, "records are missing");
+    successor.output_of("produce t", "again\n");
+    assert_eq!(successor.output_of("consume t -e", ""), "successor\nagain\n");
     for dir in [renamed, successor] {
-        dir.well("verify", "");
+        dir.output_of("verify", "");
     }
 }
 
 #[test]
 fn a_holder_and_an_attached_command_keep_to_their_directory() {
     let dir = Dir::new();
-    dir.well(SMALL_SEGMENTS, "");
+    dir.output_of(SMALL_SEGMENTS, "");
     let mut holder = dir.writer("produce t");
     let mut attached = dir.writer("produce t");
     let renamed = rotate(&dir);
     many().lines().for_each(|line| assert!(attached.write(&format!("{line}\n"))));
-    attached.finish().well();
-    renamed.well("produce t", "by the new name\n");
+    attached.finish().succeeded();
+    renamed.output_of("produce t", "by the new name\n");
     send(&mut holder, "last");
-    holder.finish().well();
+    holder.finish().succeeded();
     assert_both_are_whole(&renamed, &format!("first\nfirst\n{}by the new name\nlast\n", many()), &dir);
 }
 
@@ -54,8 +54,8 @@ fn a_command_takes_over_the_renamed_directory_while_another_holds_its_name() {
         holder.stop_with(signal);
         send(&mut attached, "second");
         assert_eq!(renamed.holder(), Some(attached.pid()));
-        attached.finish().well();
-        of_successor.finish().well();
+        attached.finish().succeeded();
+        of_successor.finish().succeeded();
         assert_both_are_whole(&renamed, "first\nsecond\n", &dir);
     }
 }
@@ -67,10 +67,10 @@ fn a_removed_directory_is_not_confused_with_a_new_one() {
     let mut attached = dir.writer("produce t");
     holder.stop_with(Signal::SIGKILL);
     fs::remove_dir_all(&dir.path).unwrap();
-    dir.well("produce t", "successor\n");
+    dir.output_of("produce t", "successor\n");
     attached.write("second\n");
     attached.finish().failed(1);
-    assert_eq!(dir.well("consume t -e", ""), "successor\n");
+    assert_eq!(dir.output_of("consume t -e", ""), "successor\n");
 }
 
 #[test]
@@ -78,9 +78,9 @@ fn serve_keeps_to_its_directory() {
     let dir = Dir::new();
     let (mut server, address) = dir.listening();
     let renamed = rotate(&dir);
-    dir.well(&format!("{SMALL_SEGMENTS} -b {address}"), "");
-    dir.well(&format!("produce t -b {address}"), &many());
-    server.stop_with(Signal::SIGTERM).well();
+    dir.output_of(&format!("{SMALL_SEGMENTS} -b {address}"), "");
+    dir.output_of(&format!("produce t -b {address}"), &many());
+    server.stop_with(Signal::SIGTERM).succeeded();
     assert_both_are_whole(&renamed, &many(), &dir);
 }
 
@@ -89,7 +89,7 @@ fn a_backup_keeps_to_its_directory() {
     let source = Dir::new();
     let dir = Dir::new();
     let (_server, address) = source.listening();
-    source.well("produce a", "x\n");
+    source.output_of("produce a", "x\n");
     let mut backup =
         source.start(&format!("backup -b {address} {} --follow --interval 100ms", dir.path.display()));
     let mut wait_for = |dir: &Dir, topic: &str| {
@@ -100,8 +100,8 @@ fn a_backup_keeps_to_its_directory() {
     };
     wait_for(&dir, "a");
     let renamed = rotate(&dir);
-    source.well("produce t", "later\n");
+    source.output_of("produce t", "later\n");
     wait_for(&renamed, "t");
-    backup.stop_with(Signal::SIGTERM).well();
+    backup.stop_with(Signal::SIGTERM).succeeded();
     assert_both_are_whole(&renamed, "later\n", &dir);
 }

@@ -23,7 +23,7 @@ fn every_signal_sends_what_was_read_and_aborts_a_transaction() {
             writer.signal(signal);
             let ended = writer.wait();
             assert_eq!(ended.code, Some(130), "{signal}: {ended:?}");
-            assert_eq!(dir.well("consume t -e", ""), kept, "{signal}");
+            assert_eq!(dir.output_of("consume t -e", ""), kept, "{signal}");
         }
     }
 }
@@ -39,7 +39,7 @@ fn the_two_signals_of_a_supervisor_are_one_request_to_stop() {
         [Signal::SIGTERM, Signal::SIGHUP, Signal::SIGCONT].into_iter().for_each(|it| writer.signal(it));
         let said = writer.wait().err;
         assert_eq!(said, "interrupted: 3 lines written, up to line 3 of stdin\n");
-        assert_eq!(dir.well("consume t -e", ""), lines(1..=3));
+        assert_eq!(dir.output_of("consume t -e", ""), lines(1..=3));
     }
 }
 
@@ -58,7 +58,7 @@ fn a_signal_sends_the_lines_that_wait_for_buffer_memory() {
     writer.signal(Signal::SIGTERM);
     server.signal(Signal::SIGCONT);
     assert_eq!(writer.wait().code, Some(130));
-    assert_eq!(dir.well("consume t -e", ""), format!("first\n{}", lines(0..1_000)));
+    assert_eq!(dir.output_of("consume t -e", ""), format!("first\n{}", lines(0..1_000)));
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn an_ignored_hangup_stays_ignored() {
     send(&mut writer, "before");
     writer.signal(Signal::SIGHUP);
     send(&mut writer, "after");
-    writer.finish().well();
+    writer.finish().succeeded();
 }
 
 #[test]
@@ -80,12 +80,12 @@ fn a_deleted_topic_is_created_again() {
         let server = is_cluster.then(|| dir.serve(""));
         let target = server.as_ref().map(|server| format!(" -b {}", server.address()));
         let mut writer = dir.writer(&format!("produce t{}", target.unwrap_or_default()));
-        dir.well("topics delete t --execute", "");
+        dir.output_of("topics delete t --execute", "");
         send(&mut writer, "second");
         let ended = writer.finish();
-        ended.well();
+        ended.succeeded();
         assert!(ended.err.contains("topic t was deleted"), "{ended:?}");
-        assert_eq!(dir.well("consume t -e", ""), "second\n");
+        assert_eq!(dir.output_of("consume t -e", ""), "second\n");
     }
 }
 
@@ -100,9 +100,9 @@ fn a_writer_that_cannot_continue_in_a_new_topic_exits() {
     ] {
         let dir = Dir::new();
         let _server = dir.serve(serve);
-        dir.well(&format!("topics create {topic}"), "");
+        dir.output_of(&format!("topics create {topic}"), "");
         let mut writer = dir.writer(&format!("produce t --timeout 2s{flags}"));
-        dir.well("topics delete t --execute", "");
+        dir.output_of("topics delete t --execute", "");
         writer.write("second\n");
         let said = writer.wait().failed(1);
         assert!(said.contains("topic t: it has been deleted"), "{flags}: {said}");

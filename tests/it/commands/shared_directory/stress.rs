@@ -10,7 +10,7 @@ use std::thread::scope;
 
 use super::*;
 use crate::support::random::Random;
-use crate::support::{Said, Serving};
+use crate::support::{CommandOutput, Server};
 
 /// A busy machine must not make a holder look suspended.
 const PATIENT: &str = "--timeout 2m";
@@ -47,7 +47,7 @@ impl Drop for EndsAll<'_> {
 fn stress(commands: usize, kills: usize) {
     let (mut random, (progress, progressed)) = (Random::new(), channel());
     let world = &World { dir: Dir::new(), is_over: AtomicBool::new(false), progress };
-    world.dir.well(
+    world.dir.output_of(
         &format!("topics create t -p {PARTITIONS} --config segment.bytes=1048576 --config retention.ms=-1"),
         "",
     );
@@ -61,7 +61,7 @@ fn stress(commands: usize, kills: usize) {
                 _ => writers.push(scope.spawn(move || world.write(number, random))),
             }
         }
-        let (mut killed, mut server) = (0, None::<Serving>);
+        let (mut killed, mut server) = (0, None::<Server>);
         while killed < kills && !world.is_over() {
             progressed.try_iter().for_each(drop);
             progressed
@@ -71,7 +71,7 @@ fn stress(commands: usize, kills: usize) {
                 .for_each(drop);
             match (random.below(4), server.take()) {
                 (0, None) => server = Some(world.dir.serve(PATIENT)),
-                (0 | 1, Some(mut server)) => drop(server.stop_with(Signal::SIGTERM).well()),
+                (0 | 1, Some(mut server)) => drop(server.stop_with(Signal::SIGTERM).succeeded()),
                 (_, _server) => {
                     let holder = world.dir.holder().map(|pid| Pid::from_raw(pid.cast_signed()));
                     killed += usize::from(holder.is_some_and(|pid| kill(pid, Signal::SIGKILL).is_ok()));
@@ -82,7 +82,7 @@ fn stress(commands: usize, kills: usize) {
         drop(server);
         writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
     });
-    let stored = counts(&world.dir.well("consume t -e", ""));
+    let stored = counts(&world.dir.output_of("consume t -e", ""));
     for (writer, count) in &acknowledged {
         assert!(
             stored.get(writer).unwrap_or(&0) >= count,
@@ -95,8 +95,8 @@ fn stress(commands: usize, kills: usize) {
         acknowledged.values().sum::<usize>(),
         acknowledged.len()
     );
-    world.dir.well("produce t", "");
-    world.dir.well("verify", "");
+    world.dir.output_of("produce t", "");
+    world.dir.output_of("verify", "");
 }
 
 impl World {
@@ -141,7 +141,7 @@ impl World {
             };
             let output = self.dir.run(&line, "");
             if !is_killed(&output) {
-                counts(&output.well());
+                counts(&output.succeeded());
             }
         }
     }
@@ -149,10 +149,10 @@ impl World {
 
 /// Any other end than a kill has to be a good one.
 #[track_caller]
-fn is_killed(output: &Said) -> bool {
+fn is_killed(output: &CommandOutput) -> bool {
     let is_killed = output.signal == Some(Signal::SIGKILL as i32);
     if !is_killed {
-        output.well();
+        output.succeeded();
     }
     is_killed
 }

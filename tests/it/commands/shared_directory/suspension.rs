@@ -20,27 +20,27 @@ fn a_holder_releases_the_directory_before_each_stop_and_goes_on_afterwards() {
         assert_eq!(dir.holder(), Some(holder.pid()));
         holder.suspend(signal);
         send(&mut other, "second");
-        other.finish().well();
+        other.finish().succeeded();
         holder.signal(Signal::SIGCONT);
         send(&mut holder, &round.to_string());
     }
-    holder.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), lines(0..4));
-    assert_eq!(dir.well("consume b -e", ""), "first\nsecond\n".repeat(3));
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), lines(0..4));
+    assert_eq!(dir.output_of("consume b -e", ""), "first\nsecond\n".repeat(3));
 }
 
 #[test]
 fn a_suspended_consumer_gets_what_was_written_meanwhile_and_commits_it() {
     let dir = Dir::new();
-    dir.well("produce a", "first\n");
+    dir.output_of("produce a", "first\n");
     let mut consumer = job(&dir, "consume a -g g");
     assert_eq!((consumer.line().as_str(), dir.holder()), ("first", Some(consumer.pid())));
     consumer.suspend(Signal::SIGTSTP);
-    dir.well("produce a", "second\n");
+    dir.output_of("produce a", "second\n");
     consumer.signal(Signal::SIGCONT);
     assert_eq!(consumer.line(), "second");
-    consumer.stop_with(Signal::SIGTERM).well();
-    assert_eq!(dir.well("consume a -g g -e", ""), "");
+    consumer.stop_with(Signal::SIGTERM).succeeded();
+    assert_eq!(dir.output_of("consume a -g g -e", ""), "");
 }
 
 #[test]
@@ -52,11 +52,11 @@ fn a_transaction_survives_a_suspension() {
         !dir.run("consume a -e --uncommitted", "").out.is_empty()
     });
     holder.suspend(Signal::SIGTSTP);
-    dir.well("produce b", "x\n");
+    dir.output_of("produce b", "x\n");
     holder.signal(Signal::SIGCONT);
     holder.write("second\n");
-    holder.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), "first\nsecond\n");
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), "first\nsecond\n");
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn a_running_writer_waits_for_a_stopped_holder_until_it_is_told_to_end() {
     }
     assert!(interrupted.stop_with(Signal::SIGINT).code != Some(0));
     holder.signal(Signal::SIGCONT);
-    patient.finish().well();
-    holder.finish().well();
-    assert_eq!(dir.well("consume b -e", ""), "first\nsecond\n");
+    patient.finish().succeeded();
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume b -e", ""), "first\nsecond\n");
 }

@@ -23,7 +23,7 @@ fn twenty_writers_at_once_all_arrive_in_a_new_directory() {
         }
     });
     let mut read: Vec<usize> =
-        dir.well("consume t -e", "").lines().map(|line| line.parse().unwrap()).collect();
+        dir.output_of("consume t -e", "").lines().map(|line| line.parse().unwrap()).collect();
     read.sort_unstable();
     assert_eq!(read, Vec::from_iter(0..20));
     assert!(dir.path.join(".kafka_cleanshutdown").exists() && !dir.path.join(".klamm.sock").exists());
@@ -33,16 +33,16 @@ fn twenty_writers_at_once_all_arrive_in_a_new_directory() {
 fn short_commands_work_beside_a_long_one() {
     let dir = Dir::new();
     let mut long = dir.writer("produce log");
-    dir.well("topics create other -p 2", "");
-    dir.well("configs set topic:other retention.ms=86400000", "");
-    dir.well("produce other -p 1 --transactional-id import", "a\nb\n");
-    assert_eq!(dir.well("consume other -g cron -e", ""), "a\nb\n");
-    assert_eq!(dir.well("consume other -g cron -e", ""), "");
-    dir.well("topics delete other --execute", "");
+    dir.output_of("topics create other -p 2", "");
+    dir.output_of("configs set topic:other retention.ms=86400000", "");
+    dir.output_of("produce other -p 1 --transactional-id import", "a\nb\n");
+    assert_eq!(dir.output_of("consume other -g cron -e", ""), "a\nb\n");
+    assert_eq!(dir.output_of("consume other -g cron -e", ""), "");
+    dir.output_of("topics delete other --execute", "");
     assert_eq!(dir.holder(), Some(long.pid()));
     send(&mut long, "second");
-    long.finish().well();
-    assert_eq!(dir.well("consume log -e", ""), "first\nsecond\n");
+    long.finish().succeeded();
+    assert_eq!(dir.output_of("consume log -e", ""), "first\nsecond\n");
 }
 
 #[test]
@@ -53,12 +53,15 @@ fn a_command_goes_on_when_the_holder_exits_or_is_killed() {
         if is_killed {
             holder.stop_with(Signal::SIGKILL);
         } else {
-            holder.finish().well();
+            holder.finish().succeeded();
         }
         send(&mut other, "second");
         assert_eq!(dir.holder(), Some(other.pid()));
-        other.finish().well();
-        assert_eq!(dir.well("consume a -e", "") + &dir.well("consume b -e", ""), "first\nfirst\nsecond\n");
+        other.finish().succeeded();
+        assert_eq!(
+            dir.output_of("consume a -e", "") + &dir.output_of("consume b -e", ""),
+            "first\nfirst\nsecond\n"
+        );
     }
 }
 
@@ -67,7 +70,7 @@ fn what_a_killed_holder_acknowledged_is_synced_before_its_writer_exits() {
     let dir = Dir::new();
     let (mut holder, mut other) = (dir.writer("produce a"), dir.writer("produce b"));
     holder.stop_with(Signal::SIGKILL);
-    other.finish().well();
+    other.finish().succeeded();
     let synced = fs::read_to_string(dir.path.join("recovery-point-offset-checkpoint")).unwrap();
     assert!(synced.contains("b 0 1\n") && dir.path.join(".kafka_cleanshutdown").exists(), "{synced}");
 }
@@ -79,24 +82,24 @@ fn serve_takes_the_directory_over_with_its_own_configuration_and_gives_it_back()
     let mut server = dir.serve("--set num.partitions=3");
     assert_eq!(dir.holder(), Some(server.pid()));
     send(&mut writer, "second");
-    dir.well("produce made -p 2", "x\n");
+    dir.output_of("produce made -p 2", "x\n");
     let said = dir.run("serve --listen 127.0.0.1:0", "").failed(1);
     assert!(said.contains(&format!("in use by another broker (pid {})", server.pid())), "{said}");
-    server.stop_with(Signal::SIGTERM).well();
+    server.stop_with(Signal::SIGTERM).succeeded();
     send(&mut writer, "third");
-    writer.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), "first\nsecond\nthird\n");
+    writer.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), "first\nsecond\nthird\n");
 }
 
 #[test]
 fn a_holder_that_is_blocked_on_its_stdout_keeps_serving() {
     let dir = Dir::new();
-    dir.well("produce much", &lines(0..100_000));
+    dir.output_of("produce much", &lines(0..100_000));
     let blocked = dir.start("consume much -g slow");
     assert_eq!((blocked.line().as_str(), dir.holder()), ("0", Some(blocked.pid())));
-    dir.well("produce other", "x\n");
+    dir.output_of("produce other", "x\n");
     drop(dir.serve(""));
-    assert_eq!(dir.well("consume other -e", ""), "x\n");
+    assert_eq!(dir.output_of("consume other -e", ""), "x\n");
 }
 
 #[test]
@@ -113,13 +116,13 @@ fn a_suspended_holder_is_named_by_new_and_by_running_commands() {
     }
     holder.signal(Signal::SIGCONT);
     send(&mut holder, "second");
-    holder.finish().well();
+    holder.finish().succeeded();
 }
 
 #[test]
 fn a_holder_without_a_socket_is_named_as_an_older_klamm() {
     let dir = Dir::new();
-    dir.well("produce a", "x\n");
+    dir.output_of("produce a", "x\n");
     let _held = RealDisk::new().lock(&dir.path.join(".lock")).unwrap();
     let said = dir.run("produce a --timeout 300ms", "y\n").failed(1);
     assert!(
@@ -135,7 +138,7 @@ fn a_directory_that_is_locked_as_kafka_does_it_names_the_brokers_address() {
     let (dir, port) = (Dir::new(), free_port());
     let mut server = dir.start(&format!("serve --listen 127.0.0.1:{port}"));
     server.line();
-    server.stop_with(Signal::SIGTERM).well();
+    server.stop_with(Signal::SIGTERM).succeeded();
     let file = fs::OpenOptions::new().write(true).open(dir.path.join(".lock")).unwrap();
     let whole = libc::flock { l_type: libc::F_WRLCK as i16, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
     fcntl(&file, FcntlArg::F_SETLK(&whole)).unwrap();
@@ -160,18 +163,18 @@ fn a_running_node_of_a_cluster_names_its_address() {
 fn long_paths_and_copies_of_a_directory_in_use_work() {
     let dir = Dir::named(&"long/".repeat(60));
     let mut holder = dir.writer("produce a");
-    dir.well("produce a", "second\n");
+    dir.output_of("produce a", "second\n");
     for copying in ["cp -a \"$0\" \"$1\"", "mkdir \"$1\" && tar -C \"$0\" -cf - . | tar -C \"$1\" -xf -"] {
         let copy = Dir::new();
-        run(Command::new("sh").args(["-c", copying]).args([&dir.path, &copy.path])).well();
-        copy.well("produce a", "copy\n");
-        assert_eq!(copy.well("consume a -e", ""), "first\nsecond\ncopy\n");
+        run(Command::new("sh").args(["-c", copying]).args([&dir.path, &copy.path])).succeeded();
+        copy.output_of("produce a", "copy\n");
+        assert_eq!(copy.output_of("consume a -e", ""), "first\nsecond\ncopy\n");
     }
     let linked = Dir::new();
-    run(Command::new("cp").arg("-al").args([&dir.path, &linked.path])).well();
+    run(Command::new("cp").arg("-al").args([&dir.path, &linked.path])).succeeded();
     assert!(linked.run("produce a", "linked\n").failed(1).contains("serves another directory"));
-    holder.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), "first\nsecond\n");
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), "first\nsecond\n");
 }
 
 #[test]
@@ -185,7 +188,7 @@ fn every_command_that_lists_a_directory_takes_one() {
             .for_each(|below| leaves(below, &format!("{line} {}", below.get_name()), found));
     }
     let (dir, mut found) = (Dir::new(), Vec::new());
-    dir.well("produce a", "x\n");
+    dir.output_of("produce a", "x\n");
     leaves(&klamm_cli::command(), "", &mut found);
     // These run until they are stopped.
     found.retain(|(line, _)| !line.starts_with("bench") && line != "registry");
@@ -199,9 +202,9 @@ fn a_lock_file_that_is_removed_makes_no_second_holder() {
     let dir = Dir::new();
     let mut holder = dir.writer("produce a");
     fs::remove_file(dir.path.join(".lock")).unwrap();
-    dir.well("produce a", "second\n");
+    dir.output_of("produce a", "second\n");
     send(&mut holder, "third");
     drop(dir.serve(""));
-    holder.finish().well();
-    assert_eq!(dir.well("consume a -e", ""), "first\nsecond\nthird\n");
+    holder.finish().succeeded();
+    assert_eq!(dir.output_of("consume a -e", ""), "first\nsecond\nthird\n");
 }

@@ -36,7 +36,7 @@ fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
         let dir = Dir::new();
         fs::create_dir(&dir.path).unwrap();
         fs::set_permissions(&dir.path, fs::Permissions::from_mode(mode)).unwrap();
-        run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "077", "produce a"), "x\n").well();
+        run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "077", "produce a"), "x\n").succeeded();
         for (path, file) in entries(&dir.path) {
             let expected = if file.is_dir() { of_folders } else { of_files };
             assert_eq!(file.mode() & 0o7777, expected, "{} in a directory of mode {mode:o}", path.display());
@@ -50,18 +50,19 @@ fn members_write_beside_and_after_each_other_and_secrets_stay_private() {
     share(&dir);
     let mut holder = Process::start(&mut of_member(&dir, SERVICE, "077", "produce a --report"));
     send(&mut holder, "first");
-    run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "beside\n").well();
+    run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "beside\n").succeeded();
     holder.stop_with(Signal::SIGKILL);
     let mut server =
         Process::start(&mut of_member(&dir, STRANGER, "022", "serve --listen 127.0.0.1:0 --tls --user anna"));
     assert!(server.line().starts_with("ready "));
-    server.stop_with(Signal::SIGTERM).well();
-    dir.well("produce by-root", "x\n");
+    server.stop_with(Signal::SIGTERM).succeeded();
+    dir.output_of("produce by-root", "x\n");
     for topic in ["a", "by-root"] {
-        run_with_input(&mut of_member(&dir, SERVICE, "077", &format!("produce {topic}")), "after\n").well();
+        run_with_input(&mut of_member(&dir, SERVICE, "077", &format!("produce {topic}")), "after\n")
+            .succeeded();
     }
     assert_eq!(
-        run_with_input(&mut of_member(&dir, STRANGER, "077", "consume a -g g -e"), "").well(),
+        run_with_input(&mut of_member(&dir, STRANGER, "077", "consume a -g g -e"), "").succeeded(),
         "first\nbeside\nafter\n"
     );
     for name in ["authority.pem", "cluster.secret", "node.pem", "client.properties", "librdkafka.properties"]
@@ -74,14 +75,14 @@ fn members_write_beside_and_after_each_other_and_secrets_stay_private() {
 fn the_advice_for_files_from_before_the_sharing_works_and_shares_no_secret() {
     let Some((dir, _)) = of_service() else { return };
     let mut server = dir.serve("--user anna");
-    server.stop_with(Signal::SIGTERM).well();
-    run_with_input(&mut of_member(&dir, SERVICE, "077", "produce a"), "x\n").well();
+    server.stop_with(Signal::SIGTERM).succeeded();
+    run_with_input(&mut of_member(&dir, SERVICE, "077", "produce a"), "x\n").succeeded();
     share(&dir);
     let said = run_with_input(&mut of_member(&dir, STRANGER, "022", "produce a"), "y\n").failed(1);
     let advice = said.split('\'').nth(1).unwrap().replace("sudo ", "");
-    run(Command::new("sh").args(["-c", &advice])).well();
+    run(Command::new("sh").args(["-c", &advice])).succeeded();
     for uid in [STRANGER, SERVICE] {
-        run_with_input(&mut of_member(&dir, uid, "022", "produce a"), "y\n").well();
+        run_with_input(&mut of_member(&dir, uid, "022", "produce a"), "y\n").succeeded();
     }
     assert_eq!(fs::metadata(dir.path.join("client.properties")).unwrap().mode() & 0o777, 0o600);
 }

@@ -3,24 +3,24 @@
 use serde_json::Value;
 
 use super::*;
-use crate::support::{Said, eventually_blocking};
+use crate::support::{CommandOutput, eventually_blocking};
 
 /// Topic `t` with a committed record at offset 0, its marker, an open transaction of `app` from offset 2, and a record
 /// after it.
 fn blocked() -> Dir {
     let dir = Dir::new();
-    dir.well("produce t --transactional-id app", "before\n");
+    dir.output_of("produce t --transactional-id app", "before\n");
     let mut writer = dir.start("produce t --transactional-id app");
     writer.write("open\n");
     eventually_blocking("the transaction is open", || {
-        dir.well("consume t -e --uncommitted", "").contains("open")
+        dir.output_of("consume t -e --uncommitted", "").contains("open")
     });
-    dir.well("produce t", "after\n");
+    dir.output_of("produce t", "after\n");
     writer.stop_with(Signal::SIGKILL);
     dir
 }
 
-fn transactions(dir: &Dir, line: &str) -> Said {
+fn transactions(dir: &Dir, line: &str) -> CommandOutput {
     dir.run(&format!("transactions {line} -d {}", dir.path.display()), "")
 }
 
@@ -32,29 +32,29 @@ fn the_files_show_what_a_broker_shows_and_stay_unchanged() {
     let state =
         || Vec::from_iter(entries(&dir.path).into_iter().map(|(path, it)| (path, it.modified().unwrap())));
     let before = state();
-    let of_files = lines.map(|line| transactions(&dir, line).well());
-    transactions(&dir, "find-hanging --longer-than 1ms").well();
+    let of_files = lines.map(|line| transactions(&dir, line).succeeded());
+    transactions(&dir, "find-hanging --longer-than 1ms").succeeded();
     assert!(transactions(&dir, "abort t:0=2").failed(1).contains("belongs to app"));
     assert_eq!(state(), before);
     assert_eq!(serde_json::from_str::<Value>(&of_files[0]).unwrap()["id"], "app");
     let (_server, address) = dir.listening();
-    assert_eq!(lines.map(|line| dir.well(&format!("transactions {line} -b {address}"), "")), of_files);
+    assert_eq!(lines.map(|line| dir.output_of(&format!("transactions {line} -b {address}"), "")), of_files);
 }
 
 #[test]
 fn terminate_and_abort_release_the_later_records() {
     for line in ["terminate app --execute", "abort t:0=2 --force --execute"] {
         let dir = blocked();
-        transactions(&dir, line).well();
-        assert_eq!(dir.well("consume t -e", ""), "before\nafter\n", "{line}");
-        assert_eq!(transactions(&dir, "producers t --open --json").well(), "");
+        transactions(&dir, line).succeeded();
+        assert_eq!(dir.output_of("consume t -e", ""), "before\nafter\n", "{line}");
+        assert_eq!(transactions(&dir, "producers t --open --json").succeeded(), "");
     }
 }
 
 #[test]
 fn the_environment_selects_no_directory() {
     let dir = Dir::new();
-    dir.well("produce t", "x\n");
+    dir.output_of("produce t", "x\n");
     for line in ["transactions list", "transactions terminate app --execute"] {
         let output = dir.run(line, "");
         assert_eq!(output.code, Some(2), "{output:?}");
@@ -66,7 +66,7 @@ fn groups_say_which_transaction_they_wait_for() {
     let dir = blocked();
     for line in ["consume t -g g -e", "consume t -g g --idle 2s", "pipe t copy -g p -e -- cat"] {
         let output = dir.run(line, "");
-        output.well();
+        output.succeeded();
         let said = output.err;
         assert!(
             said.contains("t-0: an open transaction hides the records from offset 2 on"),
@@ -75,9 +75,9 @@ fn groups_say_which_transaction_they_wait_for() {
     }
     assert!(dir.run("consume t -g all -e --uncommitted", "").err.is_empty());
     let lag = dir.run("groups lag g --json", "");
-    assert_eq!(serde_json::from_str::<Value>(&lag.well()).unwrap()["transaction"], "app");
+    assert_eq!(serde_json::from_str::<Value>(&lag.succeeded()).unwrap()["transaction"], "app");
     let said = lag.err;
-    dir.well(said.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap(), "");
+    dir.output_of(said.split('\'').nth(1).unwrap().strip_prefix("klamm ").unwrap(), "");
     let read = dir.run("consume t -g g -e", "");
-    assert_eq!((read.well().as_str(), read.err.as_str()), ("after\n", ""));
+    assert_eq!((read.succeeded().as_str(), read.err.as_str()), ("after\n", ""));
 }

@@ -16,7 +16,7 @@ async fn producers(client: &mut Client, (name, index): (&str, i32)) -> Vec<Produ
     let topic =
         TopicRequest { name: Str::from(name), partition_indexes: vec![index], ..TopicRequest::default() };
     let request = DescribeProducersRequest { topics: vec![topic], ..DescribeProducersRequest::default() };
-    let mut response = client.ask_latest(&request).await;
+    let mut response = client.call_latest(&request).await;
     let partition = response.topics.remove(0).partitions.remove(0);
     assert_eq!(partition.error_code, 0, "{:?}", partition.error_message);
     partition.active_producers
@@ -44,7 +44,7 @@ async fn each_partition_of_a_marker_is_answered_for_by_itself_and_each_producer_
     for version in [1, 2] {
         let markers = vec![both.clone(), other.clone(), again.clone()];
         let request = WriteTxnMarkersRequest { markers, ..WriteTxnMarkersRequest::default() };
-        let response = client.ask(version, &request).await;
+        let response = client.call(version, &request).await;
         let mut told = Vec::new();
         for marker in &response.markers {
             for topic in &marker.topics {
@@ -65,7 +65,7 @@ async fn each_partition_of_a_marker_is_answered_for_by_itself_and_each_producer_
         assert_eq!(told, expected);
         assert_eq!(response.markers.len(), 2);
     }
-    let nothing = client.ask(2, &WriteTxnMarkersRequest::default()).await;
+    let nothing = client.call(2, &WriteTxnMarkersRequest::default()).await;
     assert_eq!(nothing.markers, []);
 }
 

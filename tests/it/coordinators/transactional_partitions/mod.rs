@@ -134,11 +134,11 @@ pub async fn produce(
     let mut request = in_transaction(partition, batch);
     if version >= 13 {
         let all = MetadataRequest { topics: None, ..MetadataRequest::default() };
-        let known = client.ask_latest(&all).await;
+        let known = client.call_latest(&all).await;
         let topic = known.topics.iter().find(|topic| topic.name == Some(Str::from("t"))).unwrap();
         request.topic_data[0].topic_id = topic.topic_id;
     }
-    client.ask(version, &request).await.responses[0].partition_responses[0].clone()
+    client.call(version, &request).await.responses[0].partition_responses[0].clone()
 }
 
 /// How a transaction ends.
@@ -179,7 +179,7 @@ pub async fn end(client: &mut Client, end: End, partition: (&str, i32)) -> &'sta
     let request =
         WriteTxnMarkersRequest { markers: vec![end.at(&[partition])], ..WriteTxnMarkersRequest::default() };
     let version = if end.transaction_version > 0 { 2 } else { 1 };
-    let response = client.ask(version, &request).await;
+    let response = client.call(version, &request).await;
     let marker = &response.markers[0];
     assert_eq!(marker.producer_id, end.producer.0);
     name_of(marker.topics[0].partitions[0].error_code)
@@ -191,7 +191,7 @@ pub async fn committed(client: &mut Client, (name, partition): (&str, i32)) -> (
     let topic = FetchTopic { topic: Str::from(name), partitions: vec![asked], ..FetchTopic::default() };
     let request =
         FetchRequest { isolation_level: 1, min_bytes: 0, topics: vec![topic], ..FetchRequest::default() };
-    let response = client.ask(12, &request).await;
+    let response = client.call(12, &request).await;
     let data = &response.responses[0].partitions[0];
     assert_eq!(data.error_code, 0, "{}", name_of(data.error_code));
     let aborted = data.aborted_transactions.iter().flatten();

@@ -29,7 +29,7 @@ async fn with_groups() -> (TestBroker, Client, Arc<Script>, Uuid) {
 async fn find(client: &mut Client) {
     let keys = vec![Str::from("g")];
     let request = FindCoordinatorRequest { coordinator_keys: keys, ..FindCoordinatorRequest::default() };
-    assert_eq!(client.ask_latest(&request).await.coordinators[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.coordinators[0].error_code, 0);
 }
 
 fn request(producer: (i64, i16), topic_id: Uuid, offset: i64) -> TxnOffsetCommitRequest {
@@ -58,7 +58,7 @@ fn request(producer: (i64, i16), topic_id: Uuid, offset: i64) -> TxnOffsetCommit
 
 /// What a commit is told for partition 0; there is no partition 7.
 async fn commit(client: &mut Client, version: i16, request: &TxnOffsetCommitRequest) -> &'static str {
-    let response = client.ask(version, request).await;
+    let response = client.call(version, request).await;
     let topic = &response.topics[0];
     assert_eq!(if version >= 6 { topic.topic_id } else { Uuid::ZERO }, topic.topic_id);
     let mut partitions = topic.partitions.clone();
@@ -80,7 +80,7 @@ async fn fetch(client: &mut Client, require_stable: bool) -> (i64, &'static str)
         ..OffsetFetchRequestGroup::default()
     };
     let request = OffsetFetchRequest { groups: vec![group], require_stable, ..OffsetFetchRequest::default() };
-    let response = client.ask(9, &request).await;
+    let response = client.call(9, &request).await;
     let partition = &response.groups[0].topics[0].partitions[0];
     (partition.committed_offset, name_of(partition.error_code))
 }
@@ -166,6 +166,6 @@ async fn a_coordinators_refusal_is_told_in_the_words_of_each_version() {
     assert_eq!(commit(&mut client, 6, &nobodys).await, "INVALID_GROUP_ID");
     let mut unknown = request((7, 0), Uuid([9; 16]), 10);
     unknown.topics[0].partitions.truncate(1);
-    let response = client.ask(6, &unknown).await;
+    let response = client.call(6, &unknown).await;
     assert_eq!(name_of(response.topics[0].partitions[0].error_code), "UNKNOWN_TOPIC_ID");
 }

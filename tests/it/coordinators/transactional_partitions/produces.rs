@@ -133,14 +133,14 @@ async fn a_request_has_transactional_batches_of_one_producer_or_is_refused_whole
         request.topic_data.truncate(1);
         request.topic_data[0].partition_data.truncate(1);
         request.topic_data[0].partition_data.extend(second.partition_data);
-        let response = client.ask(12, &request).await;
+        let response = client.call(12, &request).await;
         let codes: Vec<_> = response.responses[0].partition_responses.iter().map(code).collect();
         assert_eq!(codes, ["INVALID_PRODUCER_ID_MAPPING"; 2]);
     }
     assert_eq!(script.asked(), []);
     let mut nameless = in_transaction(0, transactional((7, 0), 0, "x"));
     nameless.transactional_id = None;
-    let response = client.ask(12, &nameless).await;
+    let response = client.call(12, &nameless).await;
     let refused = &response.responses[0].partition_responses[0];
     assert_eq!(code(refused), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED");
 }

@@ -1,26 +1,26 @@
 //! What a mirror copies, once and while it follows.
 
 use super::*;
-use crate::support::{Serving, eventually_blocking};
+use crate::support::{Server, eventually_blocking};
 
 #[test]
 fn a_mirror_has_the_offsets_settings_and_groups_of_its_source_and_refuses_producers() {
     let (source, target) = (broker(), broker());
-    ask(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1").well();
+    ask(&source, "topics create t -p 3 --config retention.ms=-1 --config min.insync.replicas=1").succeeded();
     produce(&source, "t -p 0 -z zstd", "a b c");
     produce(&source, "t -p 0 --transactional-id x", "d");
     try_produce(&source, "t -p 0 --transactional-id x --json", "{\"value\":\"aborted\"} no").unwrap_err();
     produce(&source, "t -p 0", "e");
     produce(&source, "t -p 1", "gone too");
-    ask(&source, "offsets trim t:0=1 t:1=2 --execute").well();
-    ask(&source, "groups reset g t:0 --to 2 --execute").well();
-    ask(&source, "quotas set user:anna producer_byte_rate=1000").well();
+    ask(&source, "offsets trim t:0=1 t:1=2 --execute").succeeded();
+    ask(&source, "groups reset g t:0 --to 2 --execute").succeeded();
+    ask(&source, "quotas set user:anna producer_byte_rate=1000").succeeded();
 
     let report = &mirror(&source, &target, "run --once --json").json()[0];
     assert_eq!((&report["complete"], &report["gaps"]), (&true.into(), &Value::Array(Vec::new())));
     assert!(records(&target, "t -p 0").starts_with("1=b 2=c 3=d "));
     for line in ["consume t -e --json", "offsets get t --json", "quotas list"] {
-        assert_eq!(ask(&target, line).well(), ask(&source, line).well(), "{line}");
+        assert_eq!(ask(&target, line).succeeded(), ask(&source, line).succeeded(), "{line}");
     }
     let [original, copy] =
         [&source, &target].map(|broker| ask(broker, "topics describe t --json").json().remove(0));
@@ -38,20 +38,20 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
     let mut following = follow(&source, &target);
     produce(&source, "t", "c");
     produce(&source, "new", "x");
-    ask(&source, "topics alter t -p 2").well();
+    ask(&source, "topics alter t -p 2").succeeded();
     produce(&source, "t -p 1", "z");
-    ask(&source, "configs set topic:t retention.ms=-1").well();
-    ask(&source, "groups reset g t:0 --to 3 --execute").well();
-    ask(&source, "offsets trim t:0=1 --execute").well();
+    ask(&source, "configs set topic:t retention.ms=-1").succeeded();
+    ask(&source, "groups reset g t:0 --to 3 --execute").succeeded();
+    ask(&source, "offsets trim t:0=1 --execute").succeeded();
     eventually_blocking("the records follow", || {
         ["t -p 0", "t -p 1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
     });
     eventually_blocking("the group follows", || committed(&target, "g") == "t-0=3");
-    assert!(ask(&target, "configs get topic:t").well().contains("retention.ms"));
-    ask(&source, "topics delete new --execute").well();
-    ask(&source, "configs unset topic:t retention.ms").well();
+    assert!(ask(&target, "configs get topic:t").succeeded().contains("retention.ms"));
+    ask(&source, "topics delete new --execute").succeeded();
+    ask(&source, "configs unset topic:t retention.ms").succeeded();
     eventually_blocking("the setting is unset", || {
-        !ask(&target, "configs get topic:t").well().contains("retention.ms")
+        !ask(&target, "configs get topic:t").succeeded().contains("retention.ms")
     });
     let said = following.stop_with(Signal::SIGTERM);
     assert!(said.code == Some(0) && said.err.contains("topic new is no longer in the source"), "{said:?}");
@@ -62,7 +62,7 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
 #[test]
 fn a_mirror_continues_after_either_broker_has_been_killed() {
     let addresses = [(); 2].map(|()| format!("127.0.0.1:{}", crate::support::ports::free_port()));
-    let start = |dir, address: &str| Serving::configured(dir, &["--listen", address]);
+    let start = |dir, address: &str| Server::configured(dir, &["--listen", address]);
     let mut brokers = addresses.each_ref().map(|address| start(tempfile::tempdir().unwrap(), address));
     produce(&brokers[0], "t", "a");
     let mut following = follow(&brokers[0], &brokers[1]);
@@ -72,7 +72,7 @@ fn a_mirror_continues_after_either_broker_has_been_killed() {
         produce(&brokers[0], "t", "b");
         eventually_blocking(expected, || records(&brokers[1], "t") == expected);
     }
-    following.stop_with(Signal::SIGTERM).well();
+    following.stop_with(Signal::SIGTERM).succeeded();
 }
 
 #[test]
@@ -82,15 +82,15 @@ fn a_topic_that_cannot_be_mirrored_does_not_stop_the_others() {
         produce(&source, topic, "a");
     }
     produce(&target, "taken", "own");
-    mirror(&source, &target, "run recreated --once").well();
-    ask(&source, "topics delete recreated --execute").well();
+    mirror(&source, &target, "run recreated --once").succeeded();
+    ask(&source, "topics delete recreated --execute").succeeded();
     produce(&source, "recreated", "x y");
     let complaint = mirror(&source, &target, "run * missing --exclude ex* --once").failed(1);
     for words in ["taken-0: ", "recreated-0: ", "topic missing is not copied"] {
         assert!(complaint.contains(words), "{words}: {complaint}");
     }
     assert_eq!(["taken", "recreated", "fine"].map(|topic| records(&target, topic)), ["0=own", "0=a", "0=a"]);
-    assert!(!ask(&target, "topics list").well().contains("excluded"));
+    assert!(!ask(&target, "topics list").succeeded().contains("excluded"));
     assert!(mirror(&source, &target, "status").failed(1).contains("recreated it"));
 }
 
@@ -99,24 +99,24 @@ fn the_status_has_the_lag_in_records_and_in_time() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a");
     mirror(&source, &target, "status --fail-above 0").failed(4);
-    mirror(&source, &target, "run --once").well();
-    mirror(&source, &target, "status --fail-above 0 --fail-above 1s").well();
+    mirror(&source, &target, "run --once").succeeded();
+    mirror(&source, &target, "status --fail-above 0 --fail-above 1s").succeeded();
     produce(&source, "t --timestamp -1h", "b c");
     let status = &mirror(&source, &target, "status --json").json()[0];
     assert_eq!((&status["state"], &status["lag"]), (&"mirror".into(), &2.into()));
     assert!(status["lag_ms"].as_i64().unwrap() >= 3_600_000, "{status}");
-    mirror(&source, &target, "status --fail-above 2").well();
+    mirror(&source, &target, "status --fail-above 2").succeeded();
     assert!(mirror(&source, &target, "status --fail-above 59m").failed(4).contains("59m"));
     assert_eq!(ask(&target, "mirror status --json").json()[0]["lag"], Value::Null);
 }
 
 #[test]
 fn the_source_and_the_target_have_their_own_credentials() {
-    let [source, target] = ["anna", "bert"].map(|user| Serving::start(&["--user", user]));
+    let [source, target] = ["anna", "bert"].map(|user| Server::start(&["--user", user]));
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
     let (of_source, of_target) = (of_source.display(), of_target.display());
     produce(&source, &format!("t -F {of_source}"), "a");
-    ask(&source, &format!("acls allow carl read topic:t -F {of_source}")).well();
+    ask(&source, &format!("acls allow carl read topic:t -F {of_source}")).succeeded();
     let complaint = mirror(&source, &target, &format!("run --once -F {of_target}")).failed(1);
     assert!(
         complaint.contains("cannot connect to the source") && complaint.contains("--from-config"),
@@ -125,15 +125,15 @@ fn the_source_and_the_target_have_their_own_credentials() {
     let said = mirror(&source, &target, &format!("run --once -F {of_target} --from-config {of_source}"));
     assert!(said.code == Some(0) && said.err.contains("user anna is not copied"), "{said:?}");
     assert_eq!(records(&target, &format!("t -F {of_target}")), "0=a");
-    assert!(ask(&target, &format!("acls list -F {of_target}")).well().contains("User:carl"));
+    assert!(ask(&target, &format!("acls list -F {of_target}")).succeeded().contains("User:carl"));
 }
 
 #[test]
 fn acls_and_quotas_that_were_removed_while_no_mirror_ran_are_named() {
-    let [source, target] = ["anna", "bert"].map(|user| Serving::start(&["--user", user]));
+    let [source, target] = ["anna", "bert"].map(|user| Server::start(&["--user", user]));
     let [of_source, of_target] = [&source, &target].map(|broker| broker.dir().join("client.properties"));
     let (of_source, of_target) = (of_source.display(), of_target.display());
-    let in_source = |line: &str| ask(&source, &format!("{line} -F {of_source}")).well();
+    let in_source = |line: &str| ask(&source, &format!("{line} -F {of_source}")).succeeded();
     let once = |flags: &str| {
         let said = mirror(&source, &target, &format!("run {flags} -F {of_target} --from-config {of_source}"));
         assert_eq!(said.code, Some(0), "{said:?}");
@@ -143,7 +143,7 @@ fn acls_and_quotas_that_were_removed_while_no_mirror_ran_are_named() {
     in_source("acls allow carl read topic:t group:g");
     in_source("acls allow dora read topic:t");
     in_source("quotas set user:carl producer_byte_rate=1000");
-    ask(&target, &format!("acls allow bert write topic:t -F {of_target}")).well();
+    ask(&target, &format!("acls allow bert write topic:t -F {of_target}")).succeeded();
     assert!(!once("--once").contains("only the target"));
     in_source("acls revoke carl read topic:t group:g");
     in_source("quotas unset user:carl producer_byte_rate");

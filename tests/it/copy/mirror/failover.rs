@@ -9,7 +9,7 @@ fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
     produce(&source, "t", "a b c");
     follow(&source, &target).stop_with(Signal::SIGKILL);
     produce(&source, "t", "d");
-    ask(&source, "groups reset g t --to 4 --execute").well();
+    ask(&source, "groups reset g t --to 4 --execute").succeeded();
     assert_eq!(mirror(&source, &target, "promote --json").json()[0]["lag"], 1);
     assert!(ask(&target, "mirror promote --execute").failed(2).contains("--force"));
     assert_eq!(mirror(&source, &target, "promote --execute --json").json()[0]["lag"], 0);
@@ -17,13 +17,13 @@ fn a_planned_promotion_copies_the_rest_and_ends_the_mirror() {
     // Both clusters give their first producer the same ID, and this one sends the same sequence numbers.
     produce(&target, "t", "e f g");
     assert_eq!(records(&target, "t"), "0=a 1=b 2=c 3=d 4=e 5=f 6=g");
-    mirror(&source, &target, "promote --execute").well();
+    mirror(&source, &target, "promote --execute").succeeded();
 
     produce(&source, "u", "a");
     let mut command = mirror_command(&source, &target, "run u --interval 200ms");
     let mut following = Process::start(&mut command);
     eventually_blocking("u is copied", || records(&target, "u") == "0=a");
-    mirror(&source, &target, "promote u --execute").well();
+    mirror(&source, &target, "promote u --execute").succeeded();
     produce(&source, "u", "late");
     let said = following.wait();
     assert!(said.code == Some(0) && said.err.contains("topic u has been promoted"), "{said:?}");
@@ -36,7 +36,7 @@ fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one(
     produce(&source, "t", "a");
     let open = producer(&source, "t --transactional-id x", "open\n");
     eventually_blocking("the transaction is open", || records(&source, "t --uncommitted") == "0=a 1=open");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     let complaint = mirror(&source, &target, "promote --wait 0s --execute").failed(4);
     assert!(complaint.contains("open transaction in t-0 from offset 1"), "{complaint}");
     try_produce(&target, "t", "no").unwrap_err();
@@ -56,28 +56,28 @@ fn an_open_transaction_holds_a_planned_promotion_and_is_aborted_by_a_forced_one(
 fn failing_back_saves_what_only_the_old_source_has() {
     let (main, standby) = (broker(), broker());
     produce(&main, "t", "a");
-    mirror(&main, &standby, "run --once").well();
+    mirror(&main, &standby, "run --once").succeeded();
     produce(&main, "t --transactional-id x", "stranded");
     try_produce(&main, "t --transactional-id x --json", "{\"value\":\"aborted\"} no").unwrap_err();
-    ask(&standby, "mirror promote --force --execute").well();
+    ask(&standby, "mirror promote --force --execute").succeeded();
     produce(&standby, "t", "b c");
-    ask(&standby, "groups reset g t --to 2 --execute").well();
+    ask(&standby, "groups reset g t --to 2 --execute").succeeded();
 
     assert!(mirror(&standby, &main, "run --once").failed(1).contains("--fail-back"));
     let folder = tempfile::tempdir().unwrap();
     let fail_back = format!("run --once --fail-back --save-to {}", folder.path().display());
     assert!(mirror(&standby, &main, &fail_back).failed(1).contains("--execute"));
-    mirror(&standby, &main, &format!("{fail_back} --execute")).well();
+    mirror(&standby, &main, &format!("{fail_back} --execute")).succeeded();
     assert_eq!(records(&main, "t"), "0=a 1=b 2=c");
     assert_eq!(committed(&main, "g"), "t-0=2");
     try_produce(&main, "t", "no").unwrap_err();
-    mirror(&standby, &main, &fail_back).well();
+    mirror(&standby, &main, &fail_back).succeeded();
     assert_eq!(saved(folder.path(), "t"), "1=stranded");
 
     // The roles are swapped once more, and nothing has to be cut.
-    mirror(&standby, &main, "promote --execute").well();
+    mirror(&standby, &main, "promote --execute").succeeded();
     produce(&main, "t", "d");
-    mirror(&main, &standby, &fail_back).well();
+    mirror(&main, &standby, &fail_back).succeeded();
     assert_eq!(records(&standby, "t"), "0=a 1=b 2=c 3=d");
     assert_eq!(saved(folder.path(), "t"), "1=stranded");
 }
@@ -86,9 +86,9 @@ fn failing_back_saves_what_only_the_old_source_has() {
 fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
     let (main, standby) = (broker(), broker());
     produce(&main, "t", "a b");
-    ask(&main, "groups reset g t --to 1 --execute").well();
-    mirror(&main, &standby, "run --once").well();
-    mirror(&main, &standby, "promote --execute").well();
+    ask(&main, "groups reset g t --to 1 --execute").succeeded();
+    mirror(&main, &standby, "run --once").succeeded();
+    mirror(&main, &standby, "promote --execute").succeeded();
     let folder = tempfile::tempdir().unwrap();
     let fail_back = format!("run --fail-back --save-to {}", folder.path().display());
     // A service is restarted with the flag before the first write.
@@ -96,19 +96,19 @@ fn failing_back_in_the_wrong_direction_shows_a_plan_and_saves_the_groups() {
     mirror(&main, &standby, &format!("{fail_back} --execute")).failed(2);
     produce(&standby, "t", "c");
     for group in ["g", "new"] {
-        ask(&standby, &format!("groups reset {group} t --to 3 --execute")).well();
+        ask(&standby, &format!("groups reset {group} t --to 3 --execute")).succeeded();
     }
     let said = mirror(&main, &standby, &format!("{fail_back} --once --json"));
     let plan: Value = serde_json::from_str(&said.out).unwrap();
     assert_eq!((said.code, &plan["cut"], &plan["groups"]), (Some(1), &1.into(), &2.into()));
     produce(&standby, "t", "d");
 
-    mirror(&main, &standby, &format!("{fail_back} --once --execute")).well();
+    mirror(&main, &standby, &format!("{fail_back} --once --execute")).succeeded();
     assert_eq!(saved(folder.path(), "t"), "2=c 3=d");
     assert_eq!([committed(&standby, "g"), committed(&standby, "new")], ["t-0=1", "t-0=2"]);
     produce(&main, "t", "x y");
     let file = saved_directory(folder.path()).join("groups.json");
-    ask(&main, &format!("groups reset g --from-file {} --execute", file.display())).well();
+    ask(&main, &format!("groups reset g --from-file {} --execute", file.display())).succeeded();
     assert_eq!(committed(&main, "g"), "t-0=3");
 }
 
@@ -119,9 +119,9 @@ fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_a
     let mut open = producer(&main, "t --transactional-id x", "open\n");
     eventually_blocking("the transaction is open", || records(&main, "t --uncommitted") == "0=a 1=open");
     produce(&main, "t", "copied");
-    mirror(&main, &standby, "run --once").well();
-    ask(&standby, "mirror promote --force --execute").well();
-    open.finish().well();
+    mirror(&main, &standby, "run --once").succeeded();
+    ask(&standby, "mirror promote --force --execute").succeeded();
+    open.finish().succeeded();
     eventually_blocking("it is committed", || records(&main, "t") == "0=a 1=open 2=copied");
 
     let folder = tempfile::tempdir().unwrap();
@@ -130,10 +130,10 @@ fn failing_back_saves_a_transaction_that_was_committed_after_the_promotion_had_a
         &main,
         &format!("run --once --fail-back --execute --save-to {}", folder.path().display()),
     )
-    .well();
+    .succeeded();
     assert_eq!(records(&main, "t"), "0=a 2=copied");
     assert_eq!(saved(folder.path(), "t"), "1=open");
-    run(klamm().arg("verify").arg(saved_directory(folder.path()).join("t-0"))).well();
+    run(klamm().arg("verify").arg(saved_directory(folder.path()).join("t-0"))).succeeded();
 }
 
 #[test]

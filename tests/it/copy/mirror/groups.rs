@@ -4,10 +4,10 @@ use klamm_client::{Bootstrap, ClientOptions, Cluster, Group};
 use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
 
 use super::*;
-use crate::support::{Process, Serving, eventually_blocking, klamm};
+use crate::support::{Process, Server, eventually_blocking, klamm};
 
 /// A member joins streams group `app` and leaves it.
-async fn visit_streams_group(broker: &Serving) {
+async fn visit_streams_group(broker: &Server) {
     let bootstrap = Bootstrap::parse(broker.address()).unwrap();
     let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
     let group = Group::new(&cluster, "app");
@@ -27,18 +27,18 @@ async fn the_offsets_of_share_and_streams_groups_follow() {
     produce(&source, "t", "a b c");
     visit_streams_group(&source).await;
     let reset = |offset: i64| {
-        ask(&source, &format!("groups reset app t --to {offset} --execute")).well();
-        ask(&source, &format!("groups reset queue t --share --to {offset} --execute")).well();
+        ask(&source, &format!("groups reset app t --to {offset} --execute")).succeeded();
+        ask(&source, &format!("groups reset queue t --share --to {offset} --execute")).succeeded();
     };
     let offsets = || ["app", "queue"].map(|group| committed(&target, group));
     reset(1);
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     assert_eq!(offsets(), ["t-0=1", "t-0=1"]);
     reset(2);
-    mirror(&source, &target, "promote --execute").well();
+    mirror(&source, &target, "promote --execute").succeeded();
     visit_streams_group(&target).await;
     assert_eq!(offsets(), ["t-0=2", "t-0=2"]);
-    let [original, copy] = [&source, &target].map(|broker| ask(broker, "groups list").well());
+    let [original, copy] = [&source, &target].map(|broker| ask(broker, "groups list").succeeded());
     assert!(copy.contains("share") && copy.contains("streams"), "{copy}");
     assert_eq!(copy, original);
 }
@@ -47,8 +47,8 @@ async fn the_offsets_of_share_and_streams_groups_follow() {
 fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a b c");
-    mirror(&source, &target, "run --once").well();
-    ask(&source, "groups reset g t --to 1 --execute").well();
+    mirror(&source, &target, "run --once").succeeded();
+    ask(&source, "groups reset g t --to 1 --execute").succeeded();
     produce(&target, "own", "x");
     let mut consumer = klamm();
     consumer.args(["consume", "own", "-g", "g", "-b", target.address()]);
@@ -62,15 +62,15 @@ fn a_group_with_members_in_the_target_holds_a_planned_promotion() {
     }
     try_produce(&target, "t", "no").unwrap_err();
     member.stop_with(Signal::SIGTERM);
-    mirror(&source, &target, "promote --execute").well();
+    mirror(&source, &target, "promote --execute").succeeded();
     assert!(committed(&target, "g").contains("t-0=1"));
 }
 
 #[test]
 fn a_group_that_the_source_hides_holds_a_planned_promotion() {
-    let (source, target) = (Serving::start(&["--user", "anna"]), broker());
+    let (source, target) = (Server::start(&["--user", "anna"]), broker());
     let (admin, files) = (source.dir().join("client.properties"), tempfile::tempdir().unwrap());
-    let in_source = |line: &str| ask(&source, &format!("{line} -F {}", admin.display())).well();
+    let in_source = |line: &str| ask(&source, &format!("{line} -F {}", admin.display())).succeeded();
     in_source(&format!("users add carl --generate --client-files {}", files.path().display()));
     in_source("acls allow carl read describe-configs topic:t group:g");
     produce(&source, &format!("t -F {}", admin.display()), "a b c");
@@ -82,6 +82,6 @@ fn a_group_that_the_source_hides_holds_a_planned_promotion() {
     in_source("groups reset g t --to 2 --execute");
     assert!(as_carl("promote --execute").failed(1).contains("the offsets of group g cannot be read"));
     in_source("acls allow carl describe group:g");
-    as_carl("promote --execute").well();
+    as_carl("promote --execute").succeeded();
     assert_eq!(committed(&target, "g"), "t-0=2");
 }

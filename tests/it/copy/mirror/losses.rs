@@ -1,20 +1,20 @@
 //! Sources that have lost records: by retention, by compaction and in an unclean election.
 
 use super::*;
-use crate::support::{Serving, eventually_blocking};
+use crate::support::{Server, eventually_blocking};
 
 #[test]
 fn records_that_were_deleted_before_they_were_copied_are_a_gap() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     produce(&source, "t", "b c");
     produce(&source, "t", "d");
-    ask(&source, "offsets trim t:0=3 --execute").well();
+    ask(&source, "offsets trim t:0=3 --execute").succeeded();
     let complaint = mirror(&source, &target, "run --once").failed(3);
     assert!(complaint.contains("t-0 has a gap") && complaint.contains("offsets 1 to 2"), "{complaint}");
     assert_eq!(records(&target, "t"), "3=d");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
 }
 
 #[test]
@@ -22,13 +22,13 @@ fn a_partition_that_has_diverged_stops_until_it_is_saved_and_cut() {
     // The source's log is longer than the copy, as long, or shorter.
     for (written, expected) in [("x y z", "0=a 1=x 2=y 3=z"), ("x y", "0=a 1=x 2=y"), ("x", "0=a 1=x")] {
         let (source, target) = (broker(), broker());
-        ask(&source, "topics create t -p 2").well();
+        ask(&source, "topics create t -p 2").succeeded();
         produce(&source, "t -p 0", "a");
         let behind = copy_of(&source);
         produce(&source, "t -p 0", "b");
         produce(&source, "t -p 0", "c");
-        mirror(&source, &target, "run --once").well();
-        let source = Serving::on(behind, &[]);
+        mirror(&source, &target, "run --once").succeeded();
+        let source = Server::on(behind, &[]);
         produce(&source, "t -p 0", written);
         produce(&source, "t -p 1", "other");
 
@@ -41,7 +41,8 @@ fn a_partition_that_has_diverged_stops_until_it_is_saved_and_cut() {
         }
         assert_eq!([records(&target, "t -p 0"), records(&target, "t -p 1")], ["0=a 1=b 2=c", "0=other"]);
         let folder = tempfile::tempdir().unwrap();
-        mirror(&source, &target, &format!("run --once --cut --save-to {}", folder.path().display())).well();
+        mirror(&source, &target, &format!("run --once --cut --save-to {}", folder.path().display()))
+            .succeeded();
         assert_eq!(records(&target, "t -p 0"), expected);
         assert_eq!(saved(folder.path(), "t"), "1=b 2=c");
     }
@@ -52,11 +53,11 @@ fn a_compacted_partition_whose_tombstones_were_missed_is_copied_again() {
     let (source, target) = (broker(), broker());
     let settings =
         ["cleanup.policy=compact", "delete.retention.ms=1", "segment.ms=1", "min.cleanable.dirty.ratio=0"];
-    ask(&source, &format!("topics create t --config {}", settings.join(" --config "))).well();
+    ask(&source, &format!("topics create t --config {}", settings.join(" --config "))).succeeded();
     produce(&source, "t -K :", "deleted:old kept:old");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     produce(&source, "t -K : -Z", "deleted:");
-    let keys = |broker| ask(broker, "consume t -e -f %k\\n").well();
+    let keys = |broker| ask(broker, "consume t -e -f %k\\n").succeeded();
     eventually_blocking("the tombstone is removed", || {
         produce(&source, "t -K :", "filler:x");
         !keys(&source).contains("deleted")

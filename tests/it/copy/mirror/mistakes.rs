@@ -6,7 +6,7 @@ use super::*;
 fn a_topic_without_a_mirror_is_named_unless_it_is_left_out() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     produce(&source, "late", "x");
     for (line, code) in [
         ("status", 0),
@@ -49,7 +49,7 @@ fn a_source_that_has_nothing_to_copy_or_is_no_other_cluster_is_an_error() {
 fn a_pattern_that_matches_no_mirror_promotes_nothing() {
     let (source, target) = (broker(), broker());
     produce(&source, "t", "a");
-    mirror(&source, &target, "run --once").well();
+    mirror(&source, &target, "run --once").succeeded();
     for line in ["status t typo*", "promote t typo* --execute"] {
         assert!(mirror(&source, &target, line).failed(1).contains("matches typo*"), "{line}");
     }
@@ -60,36 +60,36 @@ fn a_pattern_that_matches_no_mirror_promotes_nothing() {
 fn a_repeated_promotion_reports_what_the_source_has_got_since_unless_it_has_failed_back() {
     let (main, standby, folder) = (broker(), broker(), tempfile::tempdir().unwrap());
     produce(&main, "t", "a");
-    mirror(&main, &standby, "run --once").well();
-    ask(&standby, "mirror promote --force --execute").well();
+    mirror(&main, &standby, "run --once").succeeded();
+    ask(&standby, "mirror promote --force --execute").succeeded();
     produce(&main, "t", "b c");
     assert!(mirror(&main, &standby, "promote --execute").failed(1).contains("the source has 2 records"));
     produce(&standby, "t", "d");
     let fail_back = format!("run --once --fail-back --execute --save-to {}", folder.path().display());
-    mirror(&standby, &main, &fail_back).well();
-    mirror(&main, &standby, "promote --execute").well();
+    mirror(&standby, &main, &fail_back).succeeded();
+    mirror(&main, &standby, "promote --execute").succeeded();
 }
 
 #[test]
 fn two_topics_never_become_mirrors_of_each_other() {
     let (main, standby) = (broker(), broker());
     produce(&main, "t", "a");
-    mirror(&main, &standby, "run --once").well();
-    ask(&standby, "mirror promote --force --execute").well();
-    mirror(&main, &standby, "run --once --fail-back --execute").well();
+    mirror(&main, &standby, "run --once").succeeded();
+    ask(&standby, "mirror promote --force --execute").succeeded();
+    mirror(&main, &standby, "run --once --fail-back --execute").succeeded();
     for line in ["run --once --fail-back", "run --once --fail-back --execute"] {
         assert!(mirror(&standby, &main, line).failed(1).contains("is itself a mirror"), "{line}");
     }
     produce(&main, "t", "b");
 
     // Both clusters have had copies, but only the standby may have topics of its own.
-    mirror(&main, &standby, "promote --execute").well();
-    mirror(&standby, &main, "run --once --fail-back").well();
-    mirror(&standby, &main, "promote --execute").well();
-    mirror(&main, &standby, "run --once --fail-back").well();
+    mirror(&main, &standby, "promote --execute").succeeded();
+    mirror(&standby, &main, "run --once --fail-back").succeeded();
+    mirror(&standby, &main, "promote --execute").succeeded();
+    mirror(&main, &standby, "run --once --fail-back").succeeded();
     let verify = || ask(&standby, &format!("verify --against {}", main.address()));
     produce(&standby, "own", "a");
-    verify().well();
+    verify().succeeded();
     produce(&main, "unmirrored", "a");
     assert_eq!(verify().code, Some(3));
 }
@@ -97,6 +97,6 @@ fn two_topics_never_become_mirrors_of_each_other() {
 #[test]
 fn a_promotion_without_a_source_names_both_ways() {
     let target = broker();
-    let said = target.ask(&["mirror", "promote", "--execute"]).failed(2);
+    let said = target.run(&["mirror", "promote", "--execute"]).failed(2);
     assert!(said.contains("'--from SOURCE'") && said.contains("'--force'"), "{said}");
 }

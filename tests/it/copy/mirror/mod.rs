@@ -11,52 +11,52 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::support::{Process, Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Process, Server, klamm, run};
 
-fn broker() -> Serving {
-    Serving::start(&["--set", "group.initial.rebalance.delay.ms=0", "--set", "log.cleaner.backoff.ms=50"])
+fn broker() -> Server {
+    Server::start(&["--set", "group.initial.rebalance.delay.ms=0", "--set", "log.cleaner.backoff.ms=50"])
 }
 
 /// Runs a command whose words have no spaces.
-fn ask(broker: &Serving, line: &str) -> Said {
-    broker.ask(&line.split(' ').collect::<Vec<_>>())
+fn ask(broker: &Server, line: &str) -> CommandOutput {
+    broker.run(&line.split(' ').collect::<Vec<_>>())
 }
 
-fn mirror_command(source: &Serving, target: &Serving, line: &str) -> Command {
+fn mirror_command(source: &Server, target: &Server, line: &str) -> Command {
     let mut command = klamm();
     command.arg("mirror").args(line.split(' ')).args(["--from", source.address(), "-b", target.address()]);
     command
 }
 
-fn mirror(source: &Serving, target: &Serving, line: &str) -> Said {
+fn mirror(source: &Server, target: &Server, line: &str) -> CommandOutput {
     run(&mut mirror_command(source, target, line))
 }
 
 /// A `klamm produce` that has been given `input`, and waits for more.
-fn producer(broker: &Serving, line: &str, input: &str) -> Process {
+fn producer(broker: &Server, line: &str, input: &str) -> Process {
     let mut command = klamm();
     command.arg("produce").args(line.split(' ')).args(["-b", broker.address()]);
     Process::with_input(&mut command, input)
 }
 
 /// Sends each word as a record. The error is the command's message.
-fn try_produce(broker: &Serving, line: &str, words: &str) -> Result<(), String> {
+fn try_produce(broker: &Server, line: &str, words: &str) -> Result<(), String> {
     let ended = producer(broker, line, &format!("{}\n", words.replace(' ', "\n"))).finish();
     if ended.code == Some(0) { Ok(()) } else { Err(ended.err) }
 }
 
 #[track_caller]
-fn produce(broker: &Serving, line: &str, words: &str) {
+fn produce(broker: &Server, line: &str, words: &str) {
     try_produce(broker, line, words).unwrap();
 }
 
 /// `OFFSET=VALUE` for each committed record.
-fn records(broker: &Serving, line: &str) -> String {
+fn records(broker: &Server, line: &str) -> String {
     ask(broker, &format!("consume {line} -e -f %o=%v\\n")).out.trim().replace('\n', " ")
 }
 
 /// `TOPIC-PARTITION=OFFSET` for each committed offset.
-fn committed(broker: &Serving, group: &str) -> String {
+fn committed(broker: &Server, group: &str) -> String {
     let exported = ask(broker, &format!("groups lag {group} --json")).out;
     let rows = exported.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
     let row =
@@ -65,7 +65,7 @@ fn committed(broker: &Serving, group: &str) -> String {
 }
 
 /// A `klamm mirror run` that follows its source, once its first round has been committed.
-fn follow(source: &Serving, target: &Serving) -> Process {
+fn follow(source: &Server, target: &Server) -> Process {
     let mirror = Process::start(&mut mirror_command(source, target, "run --interval 200ms"));
     let line = mirror.log_line();
     assert!(line.starts_with("caught up"), "{line}");
@@ -73,9 +73,9 @@ fn follow(source: &Serving, target: &Serving) -> Process {
 }
 
 /// The log directory of a broker that is idle or dead, as a crash would leave it.
-fn copy_of(broker: &Serving) -> tempfile::TempDir {
+fn copy_of(broker: &Server) -> tempfile::TempDir {
     let copy = tempfile::tempdir().unwrap();
-    run(Command::new("cp").arg("-a").arg(broker.dir().join(".")).arg(copy.path())).well();
+    run(Command::new("cp").arg("-a").arg(broker.dir().join(".")).arg(copy.path())).succeeded();
     copy
 }
 
@@ -90,5 +90,5 @@ fn saved_directory(folder: &std::path::Path) -> std::path::PathBuf {
 fn saved(folder: &std::path::Path, topic: &str) -> String {
     let read =
         run(klamm().args(["consume", topic, "-e", "-f", "%o=%v\\n", "-d"]).arg(saved_directory(folder)));
-    read.well().trim().replace('\n', " ")
+    read.succeeded().trim().replace('\n', " ")
 }

@@ -80,8 +80,8 @@ async fn an_ordinary_topic_fails_back_and_is_promoted_again() {
     let copy = Copy::create(&nodes, &[]).await;
     copy.write(0, &[stored(0, 0, &["a"])]).await;
     copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
-    nodes.done(&["produce", TOPIC], "b\n");
-    nodes.done(&["produce", TOPIC], "never copied\n");
+    nodes.output_of(&["produce", TOPIC], "b\n");
+    nodes.output_of(&["produce", TOPIC], "never copied\n");
     let west = MirrorSource { cluster_id: "west".to_owned(), ..copy.topic.source.clone() };
     copy.mirrors.demote((TOPIC, ID), MirrorState::Mirror, &west).await.unwrap();
     assert!(nodes.klamm(&["produce", TOPIC], "refused\n").code != Some(0));
@@ -93,7 +93,7 @@ async fn an_ordinary_topic_fails_back_and_is_promoted_again() {
     let promotions: Vec<_> =
         promotions.map(|it| (it.source_cluster_id.as_str(), it.offset.0, it.mirrored_epoch.0)).collect();
     assert_eq!(promotions, [("east", 1, 0), ("west", 3, 30)]);
-    nodes.done(&["produce", TOPIC], "d\n");
+    nodes.output_of(&["produce", TOPIC], "d\n");
     assert_eq!(consumed(&nodes), "0:a 1:b 2:c 3:d ");
     stop_and_compare(&mut nodes).await;
 }

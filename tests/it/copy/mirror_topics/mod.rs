@@ -114,7 +114,7 @@ fn producer(id: i64, base_sequence: i32, is_transactional: bool) -> ProducerStat
 
 /// The committed records, as `OFFSET:VALUE` with a space after each.
 fn consumed(nodes: &Nodes) -> String {
-    nodes.done(&["consume", TOPIC, "-e", "-f", "%o:%s "], "")
+    nodes.output_of(&["consume", TOPIC, "-e", "-f", "%o:%s "], "")
 }
 
 async fn leader_of(nodes: &Nodes, asked: usize) -> usize {
@@ -130,7 +130,7 @@ fn segments(dir: &Path) -> Vec<u8> {
 }
 
 fn assert_verified(dir: &Path) {
-    let findings = run(klamm().arg("verify").arg(dir)).well();
+    let findings = run(klamm().arg("verify").arg(dir)).succeeded();
     let is_of_the_copy = |line: &str| line.contains("copy-0") && !line.contains("-delete");
     assert!(!findings.lines().any(is_of_the_copy), "{findings}");
 }

@@ -118,7 +118,7 @@ async fn an_interrupted_promotion_is_completed_and_lists_the_transactions_that_i
     assert_eq!((promoted.topic.state, &promoted.aborted[..]), (MirrorState::Promoted, &open[..]));
     let promotion = &promoted.topic.partitions[0].promotions[0];
     assert_eq!((promotion.offset, promotion.mirrored_epoch), (Offset(4), LeaderEpoch(2)));
-    nodes.done(&["produce", TOPIC], "new\n");
+    nodes.output_of(&["produce", TOPIC], "new\n");
     nodes.kill(leader_of(&nodes, 0).await);
     let again = copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
     assert_eq!((&again.aborted[..], &again.topic.partitions[0].promotions[0]), (&open[..], promotion));

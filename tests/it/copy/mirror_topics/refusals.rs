@@ -21,7 +21,7 @@ async fn the_state_survives_a_restart_and_a_replacement_of_all_configs() {
     let resources =
         vec![AlterConfigsResource { resource_type: 2, resource_name: TOPIC.into(), ..Default::default() }];
     let replaced =
-        broker.connect().ask_latest(&AlterConfigsRequest { resources, ..Default::default() }).await;
+        broker.connect().call_latest(&AlterConfigsRequest { resources, ..Default::default() }).await;
     assert_eq!(replaced.responses[0].error_code, 0);
     broker.restart().await;
     let refused = broker.connect().produce(TOPIC, 0, batch([&b"x"[..]])).await;
@@ -72,7 +72,7 @@ async fn other_clients_are_not_told_of_the_apis() {
         ..Default::default()
     };
     for version in [0, 3] {
-        assert!(broker.connect().ask(version, &request).await.api_keys.iter().all(|api| api.api_key < 100));
+        assert!(broker.connect().call(version, &request).await.api_keys.iter().all(|api| api.api_key < 100));
     }
 }
 
@@ -112,7 +112,7 @@ async fn a_copy_refuses_changes_by_others_and_excludes_kafka_nodes() {
     }
     // The refused transaction has ended, without a marker in the copy.
     assert_eq!(nodes.create(0, "ordinary", 1, 3).await, 0);
-    nodes.done(&["produce", "ordinary", "--transactional-id", "app"], "x\n");
+    nodes.output_of(&["produce", "ordinary", "--transactional-id", "app"], "x\n");
     assert_eq!((consumed(&nodes).as_str(), copy.log().await.end.0), ("0:a ", 1));
 
     assert_eq!(register_kafka(&nodes).await, ErrorCode::UnsupportedVersion);

@@ -117,7 +117,7 @@ async fn a_consumer_can_continue_from_a_commit_with_an_epoch_that_no_copied_batc
     let topics = vec![OffsetForLeaderTopic { topic: TOPIC.into(), partitions, ..Default::default() }];
     let request = OffsetForLeaderEpochRequest { topics, ..Default::default() };
     for _ in 0..2 {
-        let end = broker.connect().ask_latest(&request).await.topics.remove(0).partitions.remove(0);
+        let end = broker.connect().call_latest(&request).await.topics.remove(0).partitions.remove(0);
         assert_eq!((end.error_code, end.leader_epoch, end.end_offset), (0, 3, 2));
         copy.mirrors.promote(&copy.topic.name, ID).await.unwrap();
     }

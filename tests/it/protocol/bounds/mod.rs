@@ -10,7 +10,7 @@ use klamm_protocol::Request;
 use tempfile::TempDir;
 use tokio::net::UnixStream;
 
-use crate::support::Serving;
+use crate::support::Server;
 use crate::support::in_process::Client;
 
 /// A process whose resident memory may only grow by a cap.
@@ -45,7 +45,7 @@ fn status_kib(pid: u32, field: &str) -> usize {
 }
 
 struct Broker {
-    serving: Serving,
+    serving: Server,
     sockets: TempDir,
     memory: Capped,
 }
@@ -54,7 +54,7 @@ impl Broker {
     fn start(arguments: &[&str]) -> Self {
         let sockets = tempfile::tempdir().unwrap();
         let listen = format!("unix:{}", sockets.path().join("socket").display());
-        let serving = Serving::start(&[&["--listen", &listen], arguments].concat());
+        let serving = Server::start(&[&["--listen", &listen], arguments].concat());
         Self { memory: Capped::new(serving.pid()), serving, sockets }
     }
 
@@ -64,7 +64,7 @@ impl Broker {
 }
 
 /// Sends `count` requests, several at a time, and returns what `look` makes of each response.
-async fn ask_many<R: Request, T>(
+async fn call_many<R: Request, T>(
     client: &mut Client,
     (version, count): (i16, usize),
     request: impl Fn(usize) -> R,

@@ -28,7 +28,7 @@ fn stalled_requests(address: &str, head: &[u8]) -> Vec<TcpStream> {
 async fn incomplete_kafka_requests_share_one_budget() {
     let broker = Broker::start(&[]);
     let _stalled = stalled_requests(broker.serving.address(), &(16_u32 << 20).to_be_bytes());
-    assert_eq!(broker.connect().await.ask(12, &MetadataRequest::default()).await.brokers.len(), 1);
+    assert_eq!(broker.connect().await.call(12, &MetadataRequest::default()).await.brokers.len(), 1);
     broker.memory.never_grew_by(160);
 }
 
@@ -58,7 +58,7 @@ async fn idle_connections_with_different_software_names_cost_little() {
         let request =
             ApiVersionsRequest { client_software_name, client_software_version, ..Default::default() };
         let mut client = broker.connect().await;
-        assert_eq!(client.ask(3, &request).await.error_code, 0);
+        assert_eq!(client.call(3, &request).await.error_code, 0);
         clients.push(client);
     }
     broker.memory.never_grew_by(48);

@@ -6,7 +6,7 @@ use klamm_protocol::messages::push_telemetry_request::PushTelemetryRequest;
 use klamm_protocol::messages::share_fetch_request as share;
 use klamm_types::Uuid;
 
-use super::{Broker, ask_many};
+use super::{Broker, call_many};
 use crate::support::in_process::name_of;
 use crate::support::ports::closed_port;
 
@@ -33,7 +33,7 @@ async fn fetch_sessions_end_at_their_slots() {
     let mut client = broker.connect().await;
     client.create_topic("t", 100, &[]).await;
     let ids =
-        ask_many(&mut client, (12, 1_100), |_| fetch("t", 0..100), |response| response.session_id).await;
+        call_many(&mut client, (12, 1_100), |_| fetch("t", 0..100), |response| response.session_id).await;
     assert_eq!(ids.iter().filter(|id| **id != 0).count(), 1_000);
     broker.memory.never_grew_by(64);
 }
@@ -43,13 +43,13 @@ async fn fetch_sessions_keep_few_unknown_partitions() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect().await;
     for _ in 0..30 {
-        assert_eq!(client.ask(12, &fetch("unknown", 0..10_000)).await.session_id, 0);
+        assert_eq!(client.call(12, &fetch("unknown", 0..10_000)).await.session_id, 0);
     }
-    let session_id = client.ask(12, &fetch("unknown", 0..200)).await.session_id;
+    let session_id = client.call(12, &fetch("unknown", 0..200)).await.session_id;
     assert_ne!(session_id, 0);
     for (session_epoch, code) in [(1, "NONE"), (2, "FETCH_SESSION_ID_NOT_FOUND")] {
         let request = FetchRequest { session_id, session_epoch, ..fetch("unknown", 200..400) };
-        assert_eq!(name_of(client.ask(12, &request).await.error_code), code);
+        assert_eq!(name_of(client.call(12, &request).await.error_code), code);
     }
     broker.memory.never_grew_by(40);
 }
@@ -61,7 +61,7 @@ async fn a_fetch_that_repeats_a_partition_many_times_does_not_wait() {
     client.create_topic("t", 1, &[]).await;
     let mut request = FetchRequest { min_bytes: 1, max_wait_ms: i32::MAX, ..fetch("t", 0..1) };
     request.topics[0].partitions = vec![FetchPartition::default(); 10_000];
-    assert_eq!(client.ask(12, &request).await.error_code, 0);
+    assert_eq!(client.call(12, &request).await.error_code, 0);
 }
 
 #[tokio::test]
@@ -69,7 +69,7 @@ async fn share_sessions_end_at_their_limit() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect().await;
     let topic = client.create_topic("t", 100, &[]).await;
-    let codes = ask_many(
+    let codes = call_many(
         &mut client,
         (1, 2_001),
         |member| share_fetch(member, topic, 100),
@@ -87,14 +87,14 @@ async fn share_sessions_keep_few_unknown_partitions() {
     let broker = Broker::start(&[]);
     let mut client = broker.connect().await;
     for (member, partitions) in [200].into_iter().chain([10_000; 100]).enumerate() {
-        let response = client.ask(1, &share_fetch(member, Uuid([7; 16]), partitions)).await;
+        let response = client.call(1, &share_fetch(member, Uuid([7; 16]), partitions)).await;
         let codes = response.responses[0].partitions.iter().map(|partition| name_of(partition.error_code));
         assert!(codes.eq((0..partitions).map(|_| "UNKNOWN_TOPIC_ID")));
     }
     for (member, code) in [(0, "NONE"), (1, "INVALID_SHARE_SESSION_EPOCH")] {
         let next =
             share::ShareFetchRequest { share_session_epoch: 1, ..share_fetch(member, Uuid([7; 16]), 0) };
-        assert_eq!(name_of(client.ask(1, &next).await.error_code), code);
+        assert_eq!(name_of(client.call(1, &next).await.error_code), code);
     }
     broker.memory.never_grew_by(32);
 }
@@ -113,7 +113,7 @@ fn field(number: u8, value: &[u8]) -> Vec<u8> {
 #[tokio::test]
 async fn pushed_metrics_displace_older_ones() {
     let broker = Broker::start(&["--metrics", &closed_port()]);
-    broker.serving.ask(&["configs", "set", "client-metrics:all", "metrics=*"]).well();
+    broker.serving.run(&["configs", "set", "client-metrics:all", "metrics=*"]).succeeded();
     let point = [&[6 << 3 | 1][..], &[0; 8]].concat();
     let gauge = |name: usize| {
         field(2, &[field(1, format!("m{name}").as_bytes()), field(5, &field(1, &point))].concat())
@@ -121,7 +121,7 @@ async fn pushed_metrics_displace_older_ones() {
     let metrics = field(1, &field(2, &(0..1_000).flat_map(gauge).collect::<Vec<_>>()));
     let mut client = broker.connect().await;
     let granted =
-        ask_many(&mut client, (0, 10_000), |_| GetTelemetrySubscriptionsRequest::default(), |it| it).await;
+        call_many(&mut client, (0, 10_000), |_| GetTelemetrySubscriptionsRequest::default(), |it| it).await;
     for granted in &granted[..200] {
         let push = PushTelemetryRequest {
             client_instance_id: granted.client_instance_id,
@@ -129,7 +129,7 @@ async fn pushed_metrics_displace_older_ones() {
             metrics: metrics.clone().into(),
             ..Default::default()
         };
-        assert_eq!(name_of(client.ask(0, &push).await.error_code), "NONE");
+        assert_eq!(name_of(client.call(0, &push).await.error_code), "NONE");
     }
     broker.memory.never_grew_by(32);
 }

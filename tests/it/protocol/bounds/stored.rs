@@ -12,7 +12,7 @@ use klamm_protocol::messages::offset_commit_request::{
 };
 use klamm_protocol::{Request, Str};
 
-use super::{Broker, ask_many};
+use super::{Broker, call_many};
 use crate::security::authentication::door::{Door, plain};
 use crate::support::eventually;
 use crate::support::in_process::{Client, idempotent, name_of, produce_request};
@@ -30,7 +30,7 @@ async fn coordinator() -> (Broker, Client) {
     for key_type in [0, 1] {
         let request =
             FindCoordinatorRequest { key_type, coordinator_keys: vec!["x".into()], ..Default::default() };
-        assert_eq!(client.ask(4, &request).await.coordinators[0].error_code, 0);
+        assert_eq!(client.call(4, &request).await.coordinators[0].error_code, 0);
     }
     (broker, client)
 }
@@ -43,10 +43,10 @@ async fn store<R: Request>(
     code: impl Fn(R::Response) -> i16,
 ) {
     eventually("the coordinator is loaded", async || {
-        name_of(code(client.ask(version, &request(count)).await)) != "COORDINATOR_LOAD_IN_PROGRESS"
+        name_of(code(client.call(version, &request(count)).await)) != "COORDINATOR_LOAD_IN_PROGRESS"
     })
     .await;
-    let codes = ask_many(client, (version, count), request, code).await;
+    let codes = call_many(client, (version, count), request, code).await;
     assert_eq!(codes.into_iter().find(|code| *code != 0).map(name_of), None);
 }
 
@@ -123,7 +123,7 @@ async fn two_thousand_partitions_and_twenty_thousand_acls() {
         ..Default::default()
     };
     for topic in 0..10 {
-        assert!(client.ask(3, &create(topic)).await.results.iter().all(|result| result.error_code == 0));
+        assert!(client.call(3, &create(topic)).await.results.iter().all(|result| result.error_code == 0));
     }
     broker.memory.never_grew_by(80);
 }

@@ -63,7 +63,7 @@ fn differing_defaults() -> String {
 async fn advertised_apis() -> String {
     // The telemetry APIs are advertised only with a metrics listener.
     let mut broker = TestBroker::with(1, &[("klamm.metrics.listener", "127.0.0.1:0")]).await;
-    let mut advertised = broker.connect().ask(0, &ApiVersionsRequest::default()).await.api_keys;
+    let mut advertised = broker.connect().call(0, &ApiVersionsRequest::default()).await.api_keys;
     broker.stop().await;
     advertised.sort_by_key(|api| api.api_key);
     let rows = advertised.iter().map(|api| {

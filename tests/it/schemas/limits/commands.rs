@@ -4,14 +4,14 @@ use std::fs;
 
 use super::{avro, json, nested, protobuf};
 use crate::support::ports::free_port;
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 #[test]
 fn the_broker_and_the_commands_outlive_deep_schemas_and_records() {
     let address = format!("127.0.0.1:{}", free_port());
-    let broker = Serving::start(&["--registry", &address]);
+    let broker = Server::start(&["--registry", &address]);
     let (files, url) = (tempfile::tempdir().unwrap(), format!("--schemas=http://{address}"));
-    let with_file = |words: &[&str], name: &str, text: &str| -> Said {
+    let with_file = |words: &[&str], name: &str, text: &str| -> CommandOutput {
         fs::write(files.path().join(name), text).unwrap();
         run(klamm()
             .current_dir(&files)
@@ -25,8 +25,8 @@ fn the_broker_and_the_commands_outlive_deep_schemas_and_records() {
     assert!(register("a.proto", &option).failed(1).contains("limit of 64 levels"));
 
     let recursive = json::chain(100, "NEXT", r##"{"items":{"$ref":"#"}}"##);
-    with_file(&["schemas", "register", "deep", "--type=JSON"], "a.json", &recursive).well();
+    with_file(&["schemas", "register", "deep", "--type=JSON"], "a.json", &recursive).succeeded();
     let record = nested(127, "[", "", "]") + "\n";
-    with_file(&["produce", "t", "--schema=deep"], "records", &record).well();
-    assert_eq!(broker.ask(&["consume", "t", "-e", &url]).well(), record);
+    with_file(&["produce", "t", "--schema=deep"], "records", &record).succeeded();
+    assert_eq!(broker.run(&["consume", "t", "-e", &url]).succeeded(), record);
 }

@@ -5,11 +5,11 @@ use std::fs;
 use tempfile::TempDir;
 
 use crate::support::ports::free_port;
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 /// A broker with a registry.
 struct Shell {
-    broker: Serving,
+    broker: Server,
     url: String,
     files: TempDir,
 }
@@ -17,11 +17,11 @@ struct Shell {
 impl Shell {
     fn start() -> Self {
         let address = format!("127.0.0.1:{}", free_port());
-        let broker = Serving::start(&["--registry", &address]);
+        let broker = Server::start(&["--registry", &address]);
         Self { broker, url: format!("--schemas=http://{address}"), files: tempfile::tempdir().unwrap() }
     }
 
-    fn with_file(&self, words: &[&str], name: &str, content: &[u8]) -> Said {
+    fn with_file(&self, words: &[&str], name: &str, content: &[u8]) -> CommandOutput {
         fs::write(self.files.path().join(name), content).unwrap();
         let address = self.broker.address();
         run(klamm()
@@ -32,19 +32,20 @@ impl Shell {
     }
 
     fn register(&self, subject: &str, file: &str, schema: &str, more: &[&str]) {
-        self.with_file(&[&["schemas", "register", subject], more].concat(), file, schema.as_bytes()).well();
+        self.with_file(&[&["schemas", "register", subject], more].concat(), file, schema.as_bytes())
+            .succeeded();
     }
 
-    fn produce(&self, words: &[&str], lines: &str) -> Said {
+    fn produce(&self, words: &[&str], lines: &str) -> CommandOutput {
         self.with_file(&[&["produce"], words].concat(), "records", lines.as_bytes())
     }
 
     fn consume(&self, words: &[&str]) -> String {
-        self.consumed(words).well()
+        self.consumed(words).succeeded()
     }
 
-    fn consumed(&self, words: &[&str]) -> Said {
-        self.broker.ask(&[&["consume", "-e", &self.url], words].concat())
+    fn consumed(&self, words: &[&str]) -> CommandOutput {
+        self.broker.run(&[&["consume", "-e", &self.url], words].concat())
     }
 
     /// Stores schema 1 as older releases did, without a GUID.
@@ -52,7 +53,7 @@ impl Shell {
         let key = r#"{"keytype":"SCHEMA","subject":"old","version":1,"magic":1}"#;
         let value = serde_json::json!({ "id": 1, "schemaType": kind, "schema": schema }).to_string();
         self.produce(&["_schemas", "--json"], &serde_json::json!({ "key": key, "value": value }).to_string())
-            .well();
+            .succeeded();
         // A write waits until the registry has read the whole topic.
         self.register("later", "a.avsc", r#""int""#, &[]);
     }
@@ -70,8 +71,10 @@ fn decimals_keep_their_digits_and_are_compared_as_numbers() {
     let lines = |amounts: &[&str]| {
         amounts.iter().map(|it| format!("{{\"amount\":{it}}}\n")).collect::<Vec<_>>().concat()
     };
-    shell.produce(&["t", "--schema=t-value"], &(lines(&["5", "\"500.00\""]) + "\n")).well();
-    shell.produce(&["t", "--schema=t-value", "--json"], r#"{"value":{"amount":1234567890123.4567}}"#).well();
+    shell.produce(&["t", "--schema=t-value"], &(lines(&["5", "\"500.00\""]) + "\n")).succeeded();
+    shell
+        .produce(&["t", "--schema=t-value", "--json"], r#"{"value":{"amount":1234567890123.4567}}"#)
+        .succeeded();
     let [small, large, long] = [r#""5.0000""#, r#""500.0000""#, r#""1234567890123.4567""#];
     for (condition, expected) in [
         (".amount > 100", &[large, long][..]),
@@ -105,9 +108,9 @@ fn json_numbers_and_union_branches_survive_a_copy() {
     for (name, line) in [("json", "[123456789012345678.90,1e400]\n"), ("avro", "{\"Deleted\":{\"id\":1}}\n")]
     {
         let copy = format!("{name}-copy");
-        shell.produce(&[name, "--schema", name], line).well();
+        shell.produce(&[name, "--schema", name], line).succeeded();
         let records = shell.consume(&[name, "--json", "--union-branches"]);
-        shell.produce(&[&copy, "--schema", name, "--json", "--union-branches"], &records).well();
+        shell.produce(&[&copy, "--schema", name, "--json", "--union-branches"], &records).succeeded();
         assert_eq!(shell.consume(&[&copy, "--union-branches"]), line);
     }
 }
@@ -116,7 +119,7 @@ fn json_numbers_and_union_branches_survive_a_copy() {
 fn decoded_records_are_not_copied_as_text() {
     let shell = Shell::start();
     shell.register("t-value", "a.avsc", &record("Sale", "id", r#""int""#), &[]);
-    shell.produce(&["t", "--schema=t-value"], "{\"id\":1}\n").well();
+    shell.produce(&["t", "--schema=t-value"], "{\"id\":1}\n").succeeded();
     let said = shell.produce(&["copy", "--json"], &shell.consume(&["t", "--json"])).failed(1);
     assert!(said.contains("--no-schemas") && said.contains("--schema SUBJECT"), "{said}");
 
@@ -124,17 +127,17 @@ fn decoded_records_are_not_copied_as_text() {
         let url = shell.url.trim_start_matches("--schemas=");
         run(klamm().args(words).env("KLAMM_BOOTSTRAP", shell.broker.address()).env("KLAMM_SCHEMAS", url))
     };
-    let stored = with_registry(&["consume", "t", "-e", "--json", "--no-schemas"]).well();
-    shell.produce(&["copy", "--json"], &stored).well();
+    let stored = with_registry(&["consume", "t", "-e", "--json", "--no-schemas"]).succeeded();
+    shell.produce(&["copy", "--json"], &stored).succeeded();
     assert_eq!(
-        with_registry(&["consume", "copy", "-e", "--no-schemas", "-f", "%s{hex}"]).well(),
+        with_registry(&["consume", "copy", "-e", "--no-schemas", "-f", "%s{hex}"]).succeeded(),
         "000000000102"
     );
 
-    shell.produce(&["binary", "--json"], r#"{"key":"k","value_base64":"AAAAACo="}"#).well();
+    shell.produce(&["binary", "--json"], r#"{"key":"k","value_base64":"AAAAACo="}"#).succeeded();
     for line in [&["consume", "binary", "-e"][..], &["tail", "binary", "-e"], &["get", "binary", "k"]] {
         assert!(with_registry(line).failed(1).contains("'--no-schemas'"));
-        assert_eq!(with_registry(&[line, &["--no-schemas"]].concat()).well(), "\0\0\0\0*\n");
+        assert_eq!(with_registry(&[line, &["--no-schemas"]].concat()).succeeded(), "\0\0\0\0*\n");
     }
 }
 
@@ -155,16 +158,16 @@ fn a_topic_is_read_with_the_schemas_of_its_subjects_context() {
 
     let said = shell.produce(&["other", "--schema=:.team:part"], r#"{"team":"hi"}"#);
     assert!(said.err.contains("add /contexts/.team to"), "{said:?}");
-    let read = shell.broker.ask(&["consume", "other", "-e", &format!("{}/contexts/.team", shell.url)]);
-    assert_eq!(read.well(), "{\"team\":\"hi\"}\n");
+    let read = shell.broker.run(&["consume", "other", "-e", &format!("{}/contexts/.team", shell.url)]);
+    assert_eq!(read.succeeded(), "{\"team\":\"hi\"}\n");
 }
 
 #[test]
 fn bytes_that_older_releases_wrote_with_a_length_are_read_on_request() {
     let shell = Shell::start();
     shell.register("t-value", "a.avsc", r#""bytes""#, &[]);
-    shell.produce(&["t", "-D", ""], "\0\0\0\0\x01\x06old").well();
-    shell.produce(&["t", "--schema=t-value"], r#""new""#).well();
+    shell.produce(&["t", "-D", ""], "\0\0\0\0\x01\x06old").succeeded();
+    shell.produce(&["t", "--schema=t-value"], r#""new""#).succeeded();
     assert_eq!(shell.consume(&["t"]), "\"\\u0006old\"\n\"new\"\n");
     assert_eq!(shell.consume(&["t", "--legacy-encoding"]), "\"old\"\n\"new\"\n");
 }
@@ -181,15 +184,15 @@ fn a_record_of_an_older_schema_is_not_misread_silently() {
     ] {
         let shell = Shell::start();
         shell.store_legacy(kind, schema);
-        shell.produce(&["ambiguous"], &format!("\0\0\0\0\x01{ambiguous}\n").repeat(2)).well();
-        shell.produce(&["clear"], &format!("\0\0\0\0\x01{clear}\n")).well();
+        shell.produce(&["ambiguous"], &format!("\0\0\0\0\x01{ambiguous}\n").repeat(2)).succeeded();
+        shell.produce(&["clear"], &format!("\0\0\0\0\x01{clear}\n")).succeeded();
         for (flags, value) in [(&[][..], current), (&["--legacy-encoding"], legacy)] {
             let said = shell.consumed(&[&["ambiguous"], flags].concat());
             assert_eq!(said.err.matches("--legacy-encoding").count(), 1, "{said:?}");
-            assert_eq!(said.well(), format!("{value}\n").repeat(2));
+            assert_eq!(said.succeeded(), format!("{value}\n").repeat(2));
             let said = shell.consumed(&[&["clear"], flags].concat());
             assert!(!said.err.contains("--legacy-encoding"), "{said:?}");
-            assert_eq!(said.well(), format!("{only}\n"));
+            assert_eq!(said.succeeded(), format!("{only}\n"));
         }
     }
 }
@@ -201,15 +204,15 @@ fn an_id_that_two_contexts_could_mean_is_reported() {
         |subject, field| shell.register(subject, "a.avsc", &record("R", field, r#""string""#), &[]);
     let (amount, note) = ("{\"amount\":\"hi\"}\n", "{\"note\":\"hi\"}\n");
     register("common", "amount");
-    shell.produce(&["sales", "--schema=common"], amount).well();
+    shell.produce(&["sales", "--schema=common"], amount).succeeded();
     register(":.stage:sales-value", "note");
     let said = shell.consumed(&["sales"]);
     assert!(said.err.contains("'/contexts/.' (the default context) or '/contexts/.stage'"), "{said:?}");
     for (context, line) in [(".", amount), (".stage", note)] {
         let said =
-            shell.broker.ask(&["consume", "sales", "-e", &format!("{}/contexts/{context}", shell.url)]);
+            shell.broker.run(&["consume", "sales", "-e", &format!("{}/contexts/{context}", shell.url)]);
         assert!(!said.err.contains("/contexts/"), "{said:?}");
-        assert_eq!(said.well(), line);
+        assert_eq!(said.succeeded(), line);
     }
     register("sales-value", "other");
     assert_eq!(shell.consume(&["sales"]), amount);

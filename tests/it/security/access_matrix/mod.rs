@@ -19,7 +19,7 @@ use security::{Mechanism, Security, Who};
 
 use crate::support::in_process::name_of;
 use crate::support::ports::{closed_port, free_port};
-use crate::support::{Serving, eventually, klamm, run};
+use crate::support::{Server, eventually, klamm, run};
 
 /// What each client gets on a Kafka listener, and for a read and a change in the registry. `None`: it is not let in.
 const EXPECTED: [(Who, Option<&str>, [u16; 2]); 4] = [
@@ -54,7 +54,7 @@ async fn create_topic(port: u16, options: &ConnectionOptions) -> Option<&'static
 /// Adds anna, who has ACLs, and bert, who has none.
 fn add_users(security: &Security) {
     let admin = |arguments: &[&str]| {
-        run(klamm().args(arguments).arg("-F").arg(security.folder.join("client.properties"))).well()
+        run(klamm().args(arguments).arg("-F").arg(security.folder.join("client.properties"))).succeeded()
     };
     if security.mechanism == Mechanism::Scram {
         let file = security.folder.join("password");
@@ -168,7 +168,7 @@ async fn check_configured(mechanism: Mechanism, source: Source, is_standalone: b
 async fn check_separate_registry(security: &Security) {
     let mut command = klamm();
     command.args(["registry", "--login", "--listen", "127.0.0.1:0", "--topic", "t", "-F"]);
-    let registry = Serving::of(command.arg(security.folder.join("client.properties")));
+    let registry = Server::of(command.arg(security.folder.join("client.properties")));
     check_registry(security, registry.address()).await;
 }
 

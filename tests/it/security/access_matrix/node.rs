@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{Serving, klamm};
+use crate::support::{Server, klamm};
 
 pub type Settings = Vec<(String, String)>;
 
@@ -15,7 +15,7 @@ pub enum Source {
 }
 
 /// Does not wait until it is ready.
-pub fn launch(dir: &Path, source: Source, settings: &Settings, flags: &[&str]) -> Serving {
+pub fn launch(dir: &Path, source: Source, settings: &Settings, flags: &[&str]) -> Server {
     let mut command = klamm();
     command.args(["serve", "-d"]).arg(dir).args(flags);
     let lines = settings.iter().map(|(key, value)| format!("{key}={value}"));
@@ -32,5 +32,5 @@ pub fn launch(dir: &Path, source: Source, settings: &Settings, flags: &[&str]) -
             command.arg("--environment").envs(settings.iter().map(|(key, value)| (name(key), value)))
         }
     };
-    Serving::launch(&mut command)
+    Server::launch(&mut command)
 }

@@ -161,9 +161,9 @@ async fn tokens_that_nobody_signs_count_where_only_the_login_module_is_named() {
 
     // Why a token is refused is told first; the client confirms, and then the login has failed.
     let mut client = door.raw().await;
-    client.ask(1, &by("OAUTHBEARER")).await;
-    let told = client.ask(2, &token(b"n,,\x01auth=Bearer a.b.c\x01\x01")).await;
+    client.call(1, &by("OAUTHBEARER")).await;
+    let told = client.call(2, &token(b"n,,\x01auth=Bearer a.b.c\x01\x01")).await;
     assert_eq!((told.error_code, &told.auth_bytes[..]), (0, &br#"{"status":"invalid_token"}"#[..]));
-    assert_eq!(name_of(client.ask(2, &token(b"\x01")).await.error_code), "SASL_AUTHENTICATION_FAILED");
+    assert_eq!(name_of(client.call(2, &token(b"\x01")).await.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(client.is_closed().await);
 }

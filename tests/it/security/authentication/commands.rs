@@ -2,10 +2,10 @@
 
 use std::io::Write as _;
 
-use crate::support::{Said, Serving, klamm, run, run_with_input};
+use crate::support::{CommandOutput, Server, klamm, run, run_with_input};
 
 /// A broker with a listener for friends and one with SCRAM; where the second one is.
-fn start() -> (Serving, String) {
+fn start() -> (Server, String) {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("guarded");
     let listeners = format!("PLAINTEXT://127.0.0.1:0,GUARDED://unix:{}", socket.display());
@@ -13,24 +13,24 @@ fn start() -> (Serving, String) {
     let [listeners, map] =
         [format!("listeners={listeners}"), format!("listener.security.protocol.map={map}")];
     let settings = ["--set", &listeners, "--set", &map, "--set", "sasl.enabled.mechanisms=SCRAM-SHA-512"];
-    (Serving::configured(folder, &settings), format!("unix:{}", socket.display()))
+    (Server::configured(folder, &settings), format!("unix:{}", socket.display()))
 }
 
 /// Runs a command with this on its standard input.
-fn fed(broker: &Serving, arguments: &[&str], input: &str) -> Said {
+fn fed(broker: &Server, arguments: &[&str], input: &str) -> CommandOutput {
     run_with_input(klamm().args(arguments).args(["-b", broker.address()]), input)
 }
 
 #[test]
 fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
     let (broker, guarded) = start();
-    broker.ask(&["topics", "create", "t"]).well();
-    fed(&broker, &["users", "add", "anna"], "open sesame\n").well();
+    broker.run(&["topics", "create", "t"]).succeeded();
+    fed(&broker, &["users", "add", "anna"], "open sesame\n").succeeded();
     assert!(fed(&broker, &["users", "add", "anna"], "x\n").failed(1).contains("klamm users passwd anna"));
     assert!(fed(&broker, &["users", "add", "bert"], "\n").failed(1).contains("empty"));
-    assert_eq!(broker.ask(&["users", "list"]).well(), "anna\n");
-    assert_eq!(broker.read(&["users", "list"]).well(), "anna\n", "from the directory");
-    let described = broker.ask(&["users", "describe", "anna", "--json"]).json();
+    assert_eq!(broker.run(&["users", "list"]).succeeded(), "anna\n");
+    assert_eq!(broker.read(&["users", "list"]).succeeded(), "anna\n", "from the directory");
+    let described = broker.run(&["users", "describe", "anna", "--json"]).json();
     assert_eq!(described[0]["mechanisms"][1]["mechanism"], "SCRAM-SHA-512");
 
     let list = |password: &str| {
@@ -45,7 +45,7 @@ fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
         let mut command = klamm();
         run(command.args(["topics", "list", "-b", &guarded, "--command-config"]).arg(properties.path()))
     };
-    assert_eq!(list("open sesame").well(), "t\n");
+    assert_eq!(list("open sesame").succeeded(), "t\n");
 
     let said = list("open barley").failed(1);
     broker.wait_for_log("authentication failed");
@@ -56,10 +56,10 @@ fn users_are_added_changed_and_deleted_and_log_in_meanwhile() {
     );
     assert!(!said.contains("barley"), "{said}");
 
-    fed(&broker, &["users", "passwd", "anna"], "open barley\n").well();
-    assert_eq!(list("open barley").well(), "t\n");
-    assert!(broker.ask(&["users", "delete", "anna", "gert"]).failed(1).contains("gert does not exist"));
-    broker.ask(&["users", "delete", "anna", "--execute"]).well();
-    assert_eq!(broker.ask(&["users", "list"]).well(), "");
+    fed(&broker, &["users", "passwd", "anna"], "open barley\n").succeeded();
+    assert_eq!(list("open barley").succeeded(), "t\n");
+    assert!(broker.run(&["users", "delete", "anna", "gert"]).failed(1).contains("gert does not exist"));
+    broker.run(&["users", "delete", "anna", "--execute"]).succeeded();
+    assert_eq!(broker.run(&["users", "list"]).succeeded(), "");
     list("open barley").failed(1);
 }

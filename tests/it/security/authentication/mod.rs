@@ -78,7 +78,7 @@ async fn a_wrong_password_and_a_user_who_is_not_there_sound_alike_and_are_final(
 async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
     let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
     let mut client = door.raw().await;
-    let answer = client.ask(1, &by("GSSAPI")).await;
+    let answer = client.call(1, &by("GSSAPI")).await;
     assert_eq!(name_of(answer.error_code), "UNSUPPORTED_SASL_MECHANISM");
     assert_eq!(answer.mechanisms, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]);
     assert!(client.is_closed().await);
@@ -88,7 +88,7 @@ async fn a_mechanism_that_is_not_there_is_answered_with_those_that_are() {
 async fn failed_authentication_delay_holds_the_refusal_back() {
     let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "700")]).await;
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
+    client.call(1, &by("PLAIN")).await;
     client.send(2, &token(b"\0anna\0wrong")).await;
     // Whatever else it sends changes nothing.
     client.stream.write_all(&[0, 0, 0, 8, 0, 3, 0, 0, 0, 0, 0, 0]).await.unwrap();
@@ -109,14 +109,14 @@ async fn failed_authentication_delay_holds_the_refusal_back() {
 async fn before_auth_nothing_is_served_but_api_versions_and_the_login() {
     let door = Door::with_passwords(&[]).await;
     let mut client = door.raw().await;
-    let versions = client.ask(3, &hello()).await;
+    let versions = client.call(3, &hello()).await;
     assert!(versions.api_keys.iter().any(|api| api.api_key == 36));
     client.send(9, &MetadataRequest::default()).await;
     assert!(client.is_closed().await);
 
     // Not between handshake and token either, and no token before the handshake.
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
+    client.call(1, &by("PLAIN")).await;
     client.send(3, &hello()).await;
     assert!(client.is_closed().await);
     let mut client = door.raw().await;
@@ -132,8 +132,8 @@ async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
     assert!(client.is_closed().await);
     // Whoever is in may send what everybody may.
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
-    assert_eq!(client.ask(2, &token(b"\0anna\0annas")).await.error_code, 0);
+    client.call(1, &by("PLAIN")).await;
+    assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
     let mut frame = BytesMut::new();
     frame.put_i32(600 * 1024);
     // ApiVersions 0, and a tail that is ignored.
@@ -147,7 +147,7 @@ async fn sasl_receive_size_ends_a_stranger_at_four_bytes() {
 async fn a_stranger_who_does_not_log_in_is_closed_after_a_while() {
     let door = Door::with_passwords(&[]).await;
     let mut client = door.raw().await;
-    client.ask(3, &hello()).await;
+    client.call(3, &hello()).await;
     door.clock.advance(Duration::from_secs(31));
     assert!(client.is_closed().await);
 }
@@ -162,13 +162,13 @@ async fn bare_tokens_follow_a_handshake_of_version_0() {
     }
     let door = Door::with_passwords(&[("connection.failed.authentication.delay.ms", "0")]).await;
     let mut client = door.raw().await;
-    assert_eq!(client.ask(0, &by("PLAIN")).await.error_code, 0);
+    assert_eq!(client.call(0, &by("PLAIN")).await.error_code, 0);
     // Shorter than any request.
     assert_eq!(bare(&mut client, b"\0x\0y").await, b"");
-    assert!(!client.ask(9, &MetadataRequest::default()).await.brokers.is_empty());
+    assert!(!client.call(9, &MetadataRequest::default()).await.brokers.is_empty());
 
     let mut client = door.raw().await;
-    client.ask(0, &by("PLAIN")).await;
+    client.call(0, &by("PLAIN")).await;
     client.stream.write_all(b"\0\0\0\x04\0x\0z").await.unwrap();
     assert_eq!(client.stream.read(&mut [0]).await.unwrap(), 0, "the end says it");
 }

@@ -44,8 +44,8 @@ async fn brokers_and_controllers_log_in_to_each_other() {
     nodes.start_all();
     assert_eq!(nodes.create(0, "copied", 1, 3).await, 0);
     // Copies are made from now on: the brokers' user was not there before.
-    nodes.done(&["users", "add", "b", "--mechanism", "SCRAM-SHA-256"], "brokers-secret\n");
-    nodes.done(&["produce", "copied"], "one\n");
+    nodes.output_of(&["users", "add", "b", "--mechanism", "SCRAM-SHA-256"], "brokers-secret\n");
+    nodes.output_of(&["produce", "copied"], "one\n");
     nodes.partitions(1, "copied", "all three are in sync", |it| it.isr_nodes.len() == 3).await;
 
     let stranger = add(&mut nodes, 4, "broker", "guessed-secret");

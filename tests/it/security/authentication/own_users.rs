@@ -5,10 +5,10 @@ use std::path::Path;
 
 use crate::security::tls::own::files;
 use crate::support::nodes::Nodes;
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 /// Runs a command with a file of client properties.
-fn by(file: &Path, arguments: &[&str]) -> Said {
+fn by(file: &Path, arguments: &[&str]) -> CommandOutput {
     run(klamm().args(arguments).arg("-F").arg(file))
 }
 
@@ -19,13 +19,13 @@ fn a_user_is_made_once_and_the_files_log_in() {
     let secret = folder.path().join("secret");
     fs::write(&secret, "of \"bert\", \u{e4}\n").unwrap();
     let bert = format!("bert=file:{}", secret.display());
-    let first = Serving::at(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
+    let first = Server::at(&dir, &["--listen", "127.0.0.1:0", "--tls", "--user", "anna", "--user", &bert]);
     let made = files(&dir).unwrap();
     assert_eq!(made["client.properties"].1, 0o600);
     for file in
         ["client.properties", "librdkafka.properties", "client-bert.properties", "librdkafka-bert.properties"]
     {
-        by(&dir.join(file), &["topics", "create", &format!("t.{file}")]).well();
+        by(&dir.join(file), &["topics", "create", &format!("t.{file}")]).succeeded();
     }
     assert!(made["librdkafka.properties"].0.contains("sasl.username=anna\n"));
     let address = first.address().to_owned();
@@ -45,27 +45,27 @@ fn a_user_is_made_once_and_the_files_log_in() {
     let admin = dir.join("client.properties");
     let carl = folder.path().join("carl");
     fs::write(&carl, "carls").unwrap();
-    by(&admin, &["users", "add", "carl", "--password-file", carl.to_str().unwrap()]).well();
+    by(&admin, &["users", "add", "carl", "--password-file", carl.to_str().unwrap()]).succeeded();
     let login = made["librdkafka.properties"].0.replace("=anna\n", "=carl\n").replace(&password, "carls");
     fs::write(&carl, login).unwrap();
-    assert_eq!(by(&carl, &["topics", "list"]).well(), "");
+    assert_eq!(by(&carl, &["topics", "list"]).succeeded(), "");
     let said = first.stop();
     assert!(said.contains("TLS and credentials") && !said.contains(&password), "{said}");
 
     // The same line again changes nothing; nor does it need the first password any more.
-    let second = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    let second = Server::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
     assert_eq!(files(&dir).unwrap(), made);
-    by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
+    by(&dir.join("client-bert.properties"), &["topics", "list"]).succeeded();
     // Somebody else's change stays, and is said.
     fs::write(&carl, "changed").unwrap();
-    by(&admin, &["users", "passwd", "bert", "--password-file", carl.to_str().unwrap()]).well();
+    by(&admin, &["users", "passwd", "bert", "--password-file", carl.to_str().unwrap()]).succeeded();
     second.stop();
-    let third = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
+    let third = Server::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", "bert"]);
     by(&dir.join("client-bert.properties"), &["topics", "list"]).failed(1);
     assert!(third.stop().contains("user bert has a different password than"));
     // Who gives a password means it.
-    let fourth = Serving::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
-    by(&dir.join("client-bert.properties"), &["topics", "list"]).well();
+    let fourth = Server::at(&dir, &["--listen", &address, "--tls", "--user", "anna", "--user", &bert]);
+    by(&dir.join("client-bert.properties"), &["topics", "list"]).succeeded();
     fourth.stop();
 }
 
@@ -74,22 +74,22 @@ fn without_tls_there_is_a_login_all_the_same() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("data");
     let socket = format!("unix:{}", folder.path().join("socket").display());
-    let broker = Serving::at(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
+    let broker = Server::at(&dir, &["--listen", &socket, "--listen", "0.0.0.0:0", "--user", "anna"]);
     let file = dir.join("client.properties");
-    by(&file, &["topics", "create", "t"]).well();
-    assert_eq!(by(&file, &["topics", "list", "-b", &socket]).well(), "t\n");
+    by(&file, &["topics", "create", "t"]).succeeded();
+    assert_eq!(by(&file, &["topics", "list", "-b", &socket]).succeeded(), "t\n");
     let said = run(klamm().args(["topics", "list", "-b", &socket])).failed(1);
     assert!(said.contains("SASL_PLAINTEXT"), "{said}");
     let said = broker.stop();
     assert!(said.contains("has no TLS") && said.contains("these files configure them"), "{said}");
     // What does not work is not recommended.
     let arguments = ["--listen", &socket, "--user", "anna"];
-    let broker = Serving::at(&dir, &arguments);
+    let broker = Server::at(&dir, &arguments);
     let changed = folder.path().join("changed");
     fs::write(&changed, "changed").unwrap();
-    by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).well();
+    by(&file, &["users", "passwd", "anna", "--password-file", changed.to_str().unwrap()]).succeeded();
     broker.stop();
-    let said = Serving::at(&dir, &arguments).stop();
+    let said = Server::at(&dir, &arguments).stop();
     assert!(said.contains("a different password") && !said.contains("these files configure them"), "{said}");
 }
 
@@ -99,22 +99,22 @@ fn three_nodes_with_one_line_each_log_in_to_each_other() {
     let tls = format!("--tls={}", folder.path().display());
     let mut nodes = Nodes::start_with(&[&tls, "--user", "anna"]);
     let file = folder.path().join("client.properties").display().to_string();
-    nodes.done(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
+    nodes.output_of(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
     let input: String = (0..1000).map(|n| format!("{n}\n")).collect();
-    nodes.done(&["produce", "t", "--acks", "all", "-F", &file], &input);
+    nodes.output_of(&["produce", "t", "--acks", "all", "-F", &file], &input);
     nodes.kill(0);
-    nodes.done(&["produce", "t", "-F", &file], "last\n");
-    let read = nodes.done(&["consume", "t", "-g", "g", "-e", "-F", &file], "");
+    nodes.output_of(&["produce", "t", "-F", &file], "last\n");
+    let read = nodes.output_of(&["consume", "t", "-g", "g", "-e", "-F", &file], "");
     assert_eq!(read.lines().count(), 1001);
     nodes.start_all();
-    nodes.done(&["verify", "-F", &file], "");
+    nodes.output_of(&["verify", "-F", &file], "");
     // The nodes' login is nobody's to delete.
-    assert_eq!(nodes.done(&["users", "list", "-F", &file], ""), "anna\n");
+    assert_eq!(nodes.output_of(&["users", "list", "-F", &file], ""), "anna\n");
     // The files name all brokers, so that they work while one is down.
     let addresses = nodes.bootstrap();
     assert!(fs::read_to_string(&file).unwrap().contains(&format!("bootstrap.servers={addresses}\n")));
     nodes.kill(1);
-    by(Path::new(&file), &["topics", "list"]).well();
+    by(Path::new(&file), &["topics", "list"]).succeeded();
     nodes.start_all();
     for place in 0..3 {
         assert!(!nodes.log(place).contains("a different password"), "{}", nodes.log(place));

@@ -9,7 +9,7 @@ use klamm_security::Secret;
 
 use crate::support::in_process::now_ms;
 use crate::support::nodes::Nodes;
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
 const FLAGS: [&str; 5] = ["--listen", "127.0.0.1:0", "--tls", "--user", "anna"];
 
@@ -46,9 +46,9 @@ fn directories_with_the_same_authority_have_different_passwords() {
         if is_earlier {
             write_earlier_authority(first);
         }
-        Serving::at(first, &FLAGS).stop();
+        Server::at(first, &FLAGS).stop();
         fs::copy(first.join("authority.pem"), second.join("authority.pem")).unwrap();
-        Serving::at(second, &FLAGS).stop();
+        Server::at(second, &FLAGS).stop();
         assert_ne!(password_in(first), password_in(second));
         assert_ne!(password_in(first), derived_from_authority(first, "anna"));
         let mode = fs::metadata(first.join("cluster.secret")).map(|it| it.permissions().mode() & 0o777);
@@ -60,12 +60,13 @@ fn directories_with_the_same_authority_have_different_passwords() {
 fn a_directory_keeps_a_derived_password_even_without_its_client_files() {
     let (folder, file) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
     let dir = folder.path();
-    run(klamm().args(["topics", "create", "t", "-d"]).arg(dir)).well();
+    run(klamm().args(["topics", "create", "t", "-d"]).arg(dir)).succeeded();
     write_earlier_authority(dir);
     let password = derived_from_authority(dir, "anna");
     fs::write(file.path(), &password).unwrap();
-    run(klamm().args(["users", "add", "anna", "-d"]).arg(dir).arg("--password-file").arg(file.path())).well();
-    let server = Serving::at(dir, &FLAGS);
+    run(klamm().args(["users", "add", "anna", "-d"]).arg(dir).arg("--password-file").arg(file.path()))
+        .succeeded();
+    let server = Server::at(dir, &FLAGS);
     assert!(password_in(dir) == password && logs_in(dir, "anna", &password));
     assert!(server.stop().contains("the password of user anna is derived from authority.pem"));
 }
@@ -85,15 +86,18 @@ fn a_cluster_keeps_the_derived_password_of_its_nodes_until_it_has_a_secret() {
     fs::write(tls.join("cluster.secret"), "0123456789".repeat(4)).unwrap();
     nodes.start_all();
     let file = tls.join("client.properties").display().to_string();
-    nodes.done(&["topics", "create", "t", "-r", "3", "--config", "min.insync.replicas=3", "-F", &file], "");
-    nodes.done(&["produce", "t", "-F", &file], "replicated\n");
+    nodes.output_of(
+        &["topics", "create", "t", "-r", "3", "--config", "min.insync.replicas=3", "-F", &file],
+        "",
+    );
+    nodes.output_of(&["produce", "t", "-F", &file], "replicated\n");
     assert!(!logs_in(tls, "klamm-node", &derived));
 }
 
 #[test]
 fn a_node_that_has_the_authority_without_its_secret_is_refused() {
     let folder = tempfile::tempdir().unwrap();
-    Serving::at(folder.path(), &FLAGS).stop();
+    Server::at(folder.path(), &FLAGS).stop();
     fs::remove_file(folder.path().join("cluster.secret")).unwrap();
     let mut nodes = Nodes::none();
     let node = nodes.add(1, &[&format!("--tls={}", folder.path().display()), "--user", "anna"]);
@@ -105,7 +109,7 @@ fn a_node_that_has_the_authority_without_its_secret_is_refused() {
 fn users_add_and_passwd_write_client_files_that_log_in() {
     let folder = tempfile::tempdir().unwrap();
     let [dir, berts] = ["data", "bert"].map(|name| folder.path().join(name));
-    let server = Serving::at(&dir, &FLAGS);
+    let server = Server::at(&dir, &FLAGS);
     let as_anna = |arguments: &[&str], files: &Path| {
         run(klamm()
             .arg("users")
@@ -115,11 +119,11 @@ fn users_add_and_passwd_write_client_files_that_log_in() {
             .arg("-F")
             .arg(dir.join("client.properties")))
     };
-    as_anna(&["add", "bert", "--generate", "--mechanism", "SCRAM-SHA-256"], &berts).well();
+    as_anna(&["add", "bert", "--generate", "--mechanism", "SCRAM-SHA-256"], &berts).succeeded();
     let first = password_in(&dir);
     for name in ["client-bert.properties", "librdkafka-bert.properties"] {
         let file = berts.join(name);
-        run(klamm().args(["topics", "list", "-F"]).arg(&file)).well();
+        run(klamm().args(["topics", "list", "-F"]).arg(&file)).succeeded();
         let denied = run(klamm().args(["topics", "create", "t", "-F"]).arg(&file)).failed(1);
         assert!(denied.contains("user bert is not authorized"), "{denied}");
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
@@ -134,10 +138,10 @@ fn users_add_and_passwd_write_client_files_that_log_in() {
     .failed(2);
 
     // The files of the first --user have no name in theirs, and the next start keeps them.
-    as_anna(&["passwd", "anna", "--generate"], &dir).well();
+    as_anna(&["passwd", "anna", "--generate"], &dir).succeeded();
     let second = password_in(&dir);
     assert!(!logs_in(&dir, "anna", &first) && logs_in(&dir, "anna", &second));
     server.stop();
-    assert!(!Serving::at(&dir, &FLAGS).stop().contains("different password"));
+    assert!(!Server::at(&dir, &FLAGS).stop().contains("different password"));
     assert_eq!(password_in(&dir), second);
 }

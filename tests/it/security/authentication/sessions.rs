@@ -15,10 +15,10 @@ const A_MINUTE: (&str, &str) = ("connections.max.reauth.ms", "60000");
 async fn whoever_does_not_prove_again_who_it_is_is_closed() {
     let door = Door::with_passwords(&[A_MINUTE]).await;
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
-    assert_eq!(client.ask(2, &token(b"\0anna\0annas")).await.session_lifetime_ms, 60_000);
+    client.call(1, &by("PLAIN")).await;
+    assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.session_lifetime_ms, 60_000);
     door.clock.advance(Duration::from_secs(60));
-    client.ask(9, &MetadataRequest::default()).await;
+    client.call(9, &MetadataRequest::default()).await;
     door.clock.advance(Duration::from_millis(1));
     client.send(9, &MetadataRequest::default()).await;
     assert!(client.is_closed().await);
@@ -28,24 +28,24 @@ async fn whoever_does_not_prove_again_who_it_is_is_closed() {
 async fn nobody_becomes_somebody_else_or_changes_the_mechanism_on_a_connection() {
     let door = Door::with_passwords(&[A_MINUTE, ("connection.failed.authentication.delay.ms", "0")]).await;
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
-    client.ask(2, &token(b"\0anna\0annas")).await;
+    client.call(1, &by("PLAIN")).await;
+    client.call(2, &token(b"\0anna\0annas")).await;
     // The same once more is fine, but not all the time.
-    assert_eq!(client.ask(1, &by("PLAIN")).await.error_code, 0);
-    assert_eq!(client.ask(2, &token(b"\0anna\0annas")).await.error_code, 0);
-    assert_eq!(name_of(client.ask(1, &by("PLAIN")).await.error_code), "ILLEGAL_SASL_STATE");
-    assert_eq!(name_of(client.ask(2, &token(b"\0anna\0annas")).await.error_code), "ILLEGAL_SASL_STATE");
+    assert_eq!(client.call(1, &by("PLAIN")).await.error_code, 0);
+    assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
+    assert_eq!(name_of(client.call(1, &by("PLAIN")).await.error_code), "ILLEGAL_SASL_STATE");
+    assert_eq!(name_of(client.call(2, &token(b"\0anna\0annas")).await.error_code), "ILLEGAL_SASL_STATE");
     door.clock.advance(Duration::from_secs(1));
-    client.ask(1, &by("PLAIN")).await;
-    let refused = client.ask(2, &token(b"\0x\0y")).await;
+    client.call(1, &by("PLAIN")).await;
+    let refused = client.call(2, &token(b"\0x\0y")).await;
     assert_eq!(name_of(refused.error_code), "SASL_AUTHENTICATION_FAILED");
     assert!(refused.error_message.unwrap().contains("re-authentication"));
     assert!(client.is_closed().await);
 
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
-    client.ask(2, &token(b"\0anna\0annas")).await;
-    let refused = client.ask(1, &by("SCRAM-SHA-256")).await;
+    client.call(1, &by("PLAIN")).await;
+    client.call(2, &token(b"\0anna\0annas")).await;
+    let refused = client.call(1, &by("SCRAM-SHA-256")).await;
     assert_eq!(name_of(refused.error_code), "UNSUPPORTED_SASL_MECHANISM");
     assert!(client.is_closed().await);
 }

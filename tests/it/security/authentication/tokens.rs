@@ -145,22 +145,22 @@ async fn tokens_are_shown_to_their_owners_and_renewers_alone() {
 async fn every_version_of_the_four_requests_is_served() {
     let door = Door::with_passwords(&[KEY]).await;
     let mut client = door.raw().await;
-    client.ask(1, &by("PLAIN")).await;
-    assert_eq!(client.ask(2, &token(b"\0anna\0annas")).await.error_code, 0);
+    client.call(1, &by("PLAIN")).await;
+    assert_eq!(client.call(2, &token(b"\0anna\0annas")).await.error_code, 0);
     for version in 1..=3 {
-        let made = client.ask(version, &CreateDelegationTokenRequest::default()).await;
+        let made = client.call(version, &CreateDelegationTokenRequest::default()).await;
         assert_eq!((made.error_code, &*made.principal_type, &*made.principal_name), (0, "User", "anna"));
         let all = DescribeDelegationTokenRequest { owners: None, ..Default::default() };
-        let described = client.ask(version, &all).await;
+        let described = client.call(version, &all).await;
         assert_eq!((described.error_code, described.tokens.len()), (0, 1));
         assert_eq!((&described.tokens[0].token_id, &described.tokens[0].hmac), (&made.token_id, &made.hmac));
         let version = version.min(2);
         let hmac = || made.hmac.clone();
         let renewal = RenewDelegationTokenRequest { hmac: hmac(), ..Default::default() };
-        assert_eq!(client.ask(version, &renewal).await.error_code, 0);
+        assert_eq!(client.call(version, &renewal).await.error_code, 0);
         let end =
             ExpireDelegationTokenRequest { hmac: hmac(), expiry_time_period_ms: -1, ..Default::default() };
-        assert_eq!(client.ask(version, &end).await.error_code, 0);
+        assert_eq!(client.call(version, &end).await.error_code, 0);
     }
 }
 

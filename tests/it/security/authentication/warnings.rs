@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-use crate::support::{Said, Serving, klamm, run};
+use crate::support::{CommandOutput, Server, klamm, run};
 
 const LISTEN: &str = "--listen 127.0.0.1:0";
 
-fn start(dir: &Path, flags: &str) -> Serving {
-    Serving::at(dir, &flags.split_whitespace().collect::<Vec<_>>())
+fn start(dir: &Path, flags: &str) -> Server {
+    Server::at(dir, &flags.split_whitespace().collect::<Vec<_>>())
 }
 
 fn log_of(flags: &str) -> String {
@@ -16,7 +16,7 @@ fn log_of(flags: &str) -> String {
 }
 
 /// Runs a command in `dir` with its client file.
-fn command(dir: &Path, words: &str) -> Said {
+fn command(dir: &Path, words: &str) -> CommandOutput {
     run(klamm().current_dir(dir).args(words.split(' ')).args(["-F", "client.properties"]))
 }
 
@@ -48,7 +48,7 @@ fn listeners_that_the_flags_do_not_secure_are_named_and_the_password_is_saved() 
     let folder = tempfile::tempdir().unwrap();
     let listeners = "listeners=SASL_PLAINTEXT://127.0.0.1:0,PLAINTEXT://localhost:0";
     let server = start(folder.path(), &format!("--tls --user anna --set {listeners}"));
-    command(folder.path(), "topics create t").well();
+    command(folder.path(), "topics create t").succeeded();
     let log = server.stop();
     for words in [
         "--tls encrypts nothing",

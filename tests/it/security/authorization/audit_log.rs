@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::support::nodes::Nodes;
-use crate::support::{Serving, eventually_blocking, klamm, run};
+use crate::support::{Server, eventually_blocking, klamm, run};
 
 const USERS: [&str; 2] = ["--user", "anna"];
 
@@ -14,7 +14,7 @@ const USERS: [&str; 2] = ["--user", "anna"];
 fn add_carl(folder: &Path) {
     let mut command = klamm();
     command.args(["users", "add", "carl", "--generate", "--client-files"]).arg(folder);
-    run(command.arg("-F").arg(folder.join("client.properties"))).well();
+    run(command.arg("-F").arg(folder.join("client.properties"))).succeeded();
 }
 
 fn entries(text: &str) -> Vec<Value> {
@@ -26,13 +26,13 @@ fn a_file_has_a_line_for_each_request_that_was_denied() {
     let folder = tempfile::tempdir().unwrap();
     let (dir, log) = (folder.path().join("data"), folder.path().join("audit.json"));
     let arguments = [&USERS[..], &["--listen", "127.0.0.1:0", "--audit-log", log.to_str().unwrap()]].concat();
-    let broker = Serving::at(&dir, &arguments);
+    let broker = Server::at(&dir, &arguments);
     add_carl(&dir);
     let create = |user: &str| {
         let file = dir.join(format!("client{user}.properties"));
         run(klamm().args(["topics", "create", "orders", "-F"]).arg(file))
     };
-    create("").well();
+    create("").succeeded();
     create("-carl").failed(1);
     broker.stop();
     let found = entries(&fs::read_to_string(&log).unwrap());

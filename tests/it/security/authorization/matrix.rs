@@ -140,7 +140,7 @@ macro_rules! rows {
             ask: |client| Box::pin(async move {
                 #[allow(clippy::needless_update, reason = "some requests have no other fields")]
                 let request = $request { $($field)* ..Default::default() };
-                let $answer = client.ask($version, &request).await;
+                let $answer = client.call($version, &request).await;
                 $code
             }),
             needs: &[$($needs),*],
@@ -460,17 +460,18 @@ async fn every_api_is_served_to_whoever_has_its_rights_and_refused_to_all_others
     let mut root = connect(&broker, "root");
     root.create_topic("t", 1, &[]).await;
     root.create_topic("doomed", 1, &[]).await;
-    root.ask(0, &AlterMirror { name: "m".into(), topic_id: COPY, state: 1, ..Default::default() }).await;
+    root.call(0, &AlterMirror { name: "m".into(), topic_id: COPY, state: 1, ..Default::default() }).await;
     find(&mut root, 0, "g").await;
     find(&mut root, 1, "x").await;
-    root.ask(0, &share_groups::alter("s", "t", &[0])).await;
+    root.call(0, &share_groups::alter("s", "t", &[0])).await;
     let rows = rows();
     let versions = ApiVersionsRequest {
         client_software_name: "klamm".into(),
         client_software_version: "1".into(),
         ..Default::default()
     };
-    let served: BTreeSet<i16> = root.ask(3, &versions).await.api_keys.iter().map(|api| api.api_key).collect();
+    let served: BTreeSet<i16> =
+        root.call(3, &versions).await.api_keys.iter().map(|api| api.api_key).collect();
     let tested = rows.iter().map(|row| row.key).chain(OPEN.iter().copied());
     let tested: BTreeSet<i16> = tested.map(ApiKey::key).collect();
     assert_eq!(served, tested, "an API without a row: what rights does it need?");

@@ -46,7 +46,7 @@ async fn allow(broker: &TestBroker, rights: impl IntoIterator<Item = (String, Ri
     };
     let creations = rights.into_iter().map(creation).collect();
     let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-    let answer = connect(broker, "root").ask(3, &request).await;
+    let answer = connect(broker, "root").call(3, &request).await;
     assert!(answer.results.iter().all(|result| result.error_code == 0), "{:?}", answer.results);
 }
 
@@ -54,7 +54,7 @@ async fn allow(broker: &TestBroker, rights: impl IntoIterator<Item = (String, Ri
 async fn find(client: &mut Client, key_type: i8, key: &str) {
     let request =
         FindCoordinatorRequest { key_type, coordinator_keys: vec![key.into()], ..Default::default() };
-    assert_eq!(client.ask(4, &request).await.coordinators[0].error_code, 0);
+    assert_eq!(client.call(4, &request).await.coordinators[0].error_code, 0);
 }
 
 /// A record as a transaction has it.

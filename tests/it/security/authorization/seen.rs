@@ -49,22 +49,22 @@ async fn all_topics_are_those_that_the_client_may_describe() {
         include_cluster_authorized_operations: true,
         ..MetadataRequest::default()
     };
-    let answer = anna.ask(9, &request).await;
+    let answer = anna.call(9, &request).await;
     let names: Vec<_> = answer.topics.iter().map(|topic| topic.name.as_deref().unwrap()).collect();
     assert_eq!(names, ["open"]);
     assert_eq!(answer.topics[0].topic_authorized_operations, 1 << 4 | 1 << 8, "to write, and so to describe");
     assert_eq!(answer.cluster_authorized_operations, 0);
     let page = DescribeTopicPartitionsRequest { response_partition_limit: 9, ..Default::default() };
-    let answer = anna.ask(0, &page).await;
+    let answer = anna.call(0, &page).await;
     assert_eq!(answer.topics.len(), 1);
     assert_eq!(answer.topics[0].topic_authorized_operations, 1 << 4 | 1 << 8);
     let request =
         DescribeClusterRequest { include_cluster_authorized_operations: true, ..Default::default() };
-    assert_eq!(anna.ask(0, &request).await.cluster_authorized_operations, 0);
-    let all = connect(&broker, "root").ask(0, &request).await.cluster_authorized_operations;
+    assert_eq!(anna.call(0, &request).await.cluster_authorized_operations, 0);
+    let all = connect(&broker, "root").call(0, &request).await.cluster_authorized_operations;
     assert_eq!(all, 0b1_1111_1010_0000);
     let quiet = DescribeClusterRequest::default();
-    assert_eq!(anna.ask(0, &quiet).await.cluster_authorized_operations, NOT_ASKED);
+    assert_eq!(anna.call(0, &quiet).await.cluster_authorized_operations, NOT_ASKED);
 }
 
 #[tokio::test]
@@ -76,23 +76,23 @@ async fn a_topic_that_is_asked_for_by_its_id_keeps_its_name() {
     };
     let named = vec![MetadataRequestTopic { name: Some("secret".into()), ..Default::default() }];
     let known = MetadataRequest { topics: Some(named.clone()), ..MetadataRequest::default() };
-    let id = connect(&broker, "root").ask(12, &known).await.topics[0].topic_id;
+    let id = connect(&broker, "root").call(12, &known).await.topics[0].topic_id;
     let mut anna = connect(&broker, "anna");
-    let answer = anna.ask(12, &by_id(id)).await;
+    let answer = anna.call(12, &by_id(id)).await;
     let topic = &answer.topics[0];
     assert_eq!((topic.error_code, topic.name.as_deref(), topic.topic_id), (DENIED.code(), None, id));
-    let answer = anna.ask(12, &by_id(Uuid([9; 16]))).await;
+    let answer = anna.call(12, &by_id(Uuid([9; 16]))).await;
     assert_eq!(answer.topics[0].error_code, ErrorCode::UnknownTopicId.code());
-    let answer = anna.ask(12, &known).await;
+    let answer = anna.call(12, &known).await;
     assert_eq!((answer.topics[0].error_code, answer.topics[0].topic_id), (DENIED.code(), Uuid::ZERO));
 
     let partitions = vec![FetchPartition { partition_max_bytes: 1, ..Default::default() }];
     let topics = vec![FetchTopic { topic_id: id, partitions, ..Default::default() }];
-    let answer = anna.ask(13, &FetchRequest { topics, ..Default::default() }).await;
+    let answer = anna.call(13, &FetchRequest { topics, ..Default::default() }).await;
     assert_eq!(answer.responses[0].partitions[0].error_code, DENIED.code());
     let mut request = produce_request("", 0, -1, batch([b"x".as_slice()]));
     request.topic_data[0].topic_id = id;
-    let answer = anna.ask(13, &request).await;
+    let answer = anna.call(13, &request).await;
     assert_eq!(answer.responses[0].partition_responses[0].error_code, DENIED.code());
 }
 
@@ -108,7 +108,7 @@ async fn a_missing_topic_is_made_for_whoever_may_make_it() {
     let topics = vec![MetadataRequestTopic { name: Some("new".into()), ..Default::default() }];
     let request =
         MetadataRequest { topics: Some(topics), allow_auto_topic_creation: true, ..Default::default() };
-    let code = async |user: &str| connect(&broker, user).ask(9, &request).await.topics[0].error_code;
+    let code = async |user: &str| connect(&broker, user).call(9, &request).await.topics[0].error_code;
     assert_eq!(code("nobody").await, DENIED.code());
     assert_eq!(code("anna").await, DENIED.code(), "to know that there is none is not to make one");
     assert_eq!(code("bob").await, 0);
@@ -127,7 +127,7 @@ async fn commit(client: &mut Client, group: &str, topics: &[&str]) -> Vec<i16> {
         topics: topics.iter().map(topic).collect(),
         ..Default::default()
     };
-    let answer = client.ask(8, &request).await;
+    let answer = client.call(8, &request).await;
     answer.topics.iter().map(|topic| topic.partitions[0].error_code).collect()
 }
 
@@ -146,7 +146,7 @@ async fn groups_and_their_topics_are_listed_to_whoever_may_describe_them() {
     ];
     allow(&broker, rights.map(|(user, right)| (user.to_owned(), right))).await;
     let groups = async |user: &str| -> Vec<String> {
-        let listed = connect(&broker, user).ask(4, &ListGroupsRequest::default()).await.groups;
+        let listed = connect(&broker, user).call(4, &ListGroupsRequest::default()).await.groups;
         listed.iter().map(|group| group.group_id.to_string()).collect()
     };
     assert_eq!(groups("anna").await, ["mine"]);
@@ -155,7 +155,7 @@ async fn groups_and_their_topics_are_listed_to_whoever_may_describe_them() {
     let mut anna = connect(&broker, "anna");
     assert_eq!(commit(&mut anna, "mine", &["open", "secret"]).await, [0, DENIED.code()]);
     let all = OffsetFetchRequestGroup { group_id: "mine".into(), topics: None, ..Default::default() };
-    let answer = anna.ask(8, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
+    let answer = anna.call(8, &OffsetFetchRequest { groups: vec![all], ..Default::default() }).await;
     let names: Vec<_> = answer.groups[0].topics.iter().map(|topic| &*topic.name).collect();
     assert_eq!(names, ["open"]);
 }
@@ -178,7 +178,7 @@ async fn a_pattern_finds_what_its_member_may_describe_and_a_group_with_a_hidden_
     };
     // The pattern is looked up behind the first heartbeat.
     let assignment = eventually("the member has partitions", async || {
-        let answer = anna.ask(1, &request).await;
+        let answer = anna.call(1, &request).await;
         assert_eq!(answer.error_code, 0, "{:?}", answer.error_message);
 
         request = ConsumerGroupHeartbeatRequest {
@@ -194,7 +194,7 @@ async fn a_pattern_finds_what_its_member_may_describe_and_a_group_with_a_hidden_
     assert_eq!(assignment.topic_partitions.len(), 1);
     let describe = ConsumerGroupDescribeRequest { group_ids: vec!["g".into()], ..Default::default() };
     let told = async |user: &str| {
-        let group = connect(&broker, user).ask(1, &describe).await.groups.remove(0);
+        let group = connect(&broker, user).call(1, &describe).await.groups.remove(0);
         (group.error_code, group.members.len())
     };
     assert_eq!(told("anna").await, (0, 1));
@@ -208,11 +208,11 @@ async fn transactions_are_listed_to_whoever_may_describe_them_and_nobody_else_ha
     allow(&broker, rights.map(|(user, right)| (user.to_owned(), right))).await;
     let asked =
         FindCoordinatorRequest { key_type: 1, coordinator_keys: vec!["mine".into()], ..Default::default() };
-    let answer = connect(&broker, "nobody").ask(4, &asked).await;
+    let answer = connect(&broker, "nobody").call(4, &asked).await;
     assert_eq!(answer.coordinators[0].error_code, ErrorCode::TransactionalIdAuthorizationFailed.code());
     let all = MetadataRequest { topics: None, ..Default::default() };
     let mut root = connect(&broker, "root");
-    assert_eq!(root.ask(9, &all).await.topics.len(), 2, "a stranger makes nothing");
+    assert_eq!(root.call(9, &all).await.topics.len(), 2, "a stranger makes nothing");
     for (user, id) in [("anna", "mine"), ("root", "other")] {
         let mut client = connect(&broker, user);
         find(&mut client, 1, id).await;
@@ -223,7 +223,7 @@ async fn transactions_are_listed_to_whoever_may_describe_them_and_nobody_else_ha
             producer_epoch: -1,
             ..Default::default()
         };
-        let answer = client.ask(4, &request).await;
+        let answer = client.call(4, &request).await;
         assert_eq!(answer.error_code, 0);
         let request = AddOffsetsToTxnRequest {
             transactional_id: id.into(),
@@ -232,10 +232,10 @@ async fn transactions_are_listed_to_whoever_may_describe_them_and_nobody_else_ha
             group_id: "g".into(),
             ..Default::default()
         };
-        assert_eq!(client.ask(3, &request).await.error_code, 0);
+        assert_eq!(client.call(3, &request).await.error_code, 0);
     }
     let ids = async |user: &str| -> Vec<String> {
-        let listed = connect(&broker, user).ask(1, &ListTransactionsRequest::default()).await;
+        let listed = connect(&broker, user).call(1, &ListTransactionsRequest::default()).await;
         listed.transaction_states.iter().map(|state| state.transactional_id.to_string()).collect()
     };
     assert_eq!(ids("anna").await, ["mine"]);
@@ -256,7 +256,7 @@ async fn cve_2018_17196_transactional_batches_need_the_right_to_their_transactio
     ] {
         let mut request = produce_request("open", 0, -1, batch);
         request.transactional_id = id.map(Into::into);
-        let answer = anna.ask(12, &request).await;
+        let answer = anna.call(12, &request).await;
         assert_eq!(answer.responses[0].partition_responses[0].error_code, expected.code(), "{id:?}");
     }
     let written = connect(&broker, "root").read_all("open", 0).await;
@@ -273,8 +273,8 @@ async fn cve_2018_1288_a_consumer_cannot_fetch_as_a_replica() {
     let topics = vec![FetchTopic { topic: "open".into(), partitions, ..Default::default() }];
     let as_consumer = FetchRequest { topics, ..Default::default() };
     let as_replica = FetchRequest { replica_id: 1, ..as_consumer.clone() };
-    assert_eq!(anna.ask(12, &as_consumer).await.responses[0].partitions[0].error_code, 0);
-    assert_eq!(anna.ask(12, &as_replica).await.responses[0].partitions[0].error_code, DENIED.code());
+    assert_eq!(anna.call(12, &as_consumer).await.responses[0].partitions[0].error_code, 0);
+    assert_eq!(anna.call(12, &as_replica).await.responses[0].partitions[0].error_code, DENIED.code());
 }
 
 #[tokio::test]
@@ -286,9 +286,9 @@ async fn a_share_group_shows_no_topic_that_the_client_may_not_describe() {
     share_groups::assigned(|| connect(&broker, "root"), "g", "secret").await;
     allow(&broker, [("anna".to_owned(), (Group, "g", Describe))]).await;
     let mut anna = connect(&broker, "anna");
-    let group = anna.ask(1, &share_groups::describe("g")).await.groups.remove(0);
+    let group = anna.call(1, &share_groups::describe("g")).await.groups.remove(0);
     assert_eq!((name_of(group.error_code), group.members.len()), ("TOPIC_AUTHORIZATION_FAILED", 0));
     let all = share_groups::offsets("g", None);
-    assert_eq!(root.ask(1, &all).await.groups[0].topics.len(), 1);
-    assert_eq!(share_groups::starts_and_lags(&anna.ask(1, &all).await), []);
+    assert_eq!(root.call(1, &all).await.groups[0].topics.len(), 1);
+    assert_eq!(share_groups::starts_and_lags(&anna.call(1, &all).await), []);
 }

@@ -18,12 +18,12 @@ async fn a_share_consumer_neither_fetches_nor_acknowledges_in_a_topic_that_it_ma
         vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()], ..Default::default() }];
     let (group_id, member_id) = (Some("g".into()), Some("m".into()));
     let mut request = ShareFetchRequest { group_id, member_id, max_records: 1, topics, ..Default::default() };
-    assert_eq!(anna.ask(2, &request).await.error_code, 0);
+    assert_eq!(anna.call(2, &request).await.error_code, 0);
 
     request.share_session_epoch = 1;
     let accepted = AcknowledgementBatch { acknowledge_types: vec![1], ..Default::default() };
     request.topics[0].partitions[0].acknowledgement_batches.push(accepted);
-    let answer = anna.ask(2, &request).await;
+    let answer = anna.call(2, &request).await;
     let data = &answer.responses[0].partitions[0];
     assert_eq!(
         [data.error_code, data.acknowledge_error_code].map(name_of),

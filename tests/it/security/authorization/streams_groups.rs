@@ -17,7 +17,7 @@ async fn a_member_needs_to_see_all_topics_and_to_create_the_missing_ones() {
     let anna = || connect(&broker, "anna");
     grant((Group, "g", Read)).await;
     grant((Topic, "t", Describe)).await;
-    assert_eq!(name_of(anna().ask(1, &join("g")).await.error_code), "TOPIC_AUTHORIZATION_FAILED");
+    assert_eq!(name_of(anna().call(1, &join("g")).await.error_code), "TOPIC_AUTHORIZATION_FAILED");
 
     grant((Topic, "changelog", Describe)).await;
     let refused = until(anna, &join("g"), "the client is not authorized to CREATE changelog").await;
@@ -27,10 +27,10 @@ async fn a_member_needs_to_see_all_topics_and_to_create_the_missing_ones() {
 
     allow(&broker, [(Group, "g", Describe), (Topic, "t", Describe)].map(|right| ("bob".to_owned(), right)))
         .await;
-    let hidden = connect(&broker, "bob").ask(1, &describe("g")).await.groups.remove(0);
+    let hidden = connect(&broker, "bob").call(1, &describe("g")).await.groups.remove(0);
     assert_eq!(
         (name_of(hidden.error_code), hidden.topology, hidden.members),
         ("TOPIC_AUTHORIZATION_FAILED", None, vec![])
     );
-    assert_eq!(anna().ask(1, &describe("g")).await.groups[0].members.len(), 1);
+    assert_eq!(anna().call(1, &describe("g")).await.groups[0].members.len(), 1);
 }

@@ -52,7 +52,7 @@ async fn commands_take_client_properties_for_tls_from_flags_files_and_the_enviro
         format!("-Xssl.key.location={}", world.path("anna.key")),
     ];
     let made = run(klamm().args(["topics", "create", "t", "-b", &world.address]).args(&librdkafka));
-    made.well();
+    made.succeeded();
     let java = format!(
         "bootstrap.servers={}\nsecurity.protocol=SSL\nssl.truststore.type=PEM\nssl.truststore.location={}\n\
          ssl.keystore.type=PEM\nssl.keystore.location={}\n",
@@ -62,8 +62,8 @@ async fn commands_take_client_properties_for_tls_from_flags_files_and_the_enviro
     );
     world.write("client.properties", &java);
     let file = world.path("client.properties");
-    assert_eq!(run(klamm().args(["topics", "list", "-F", &file])).well(), "t\n");
-    assert_eq!(run(klamm().args(["topics", "list"]).env("KLAMM_CLIENT_CONFIG", &file)).well(), "t\n");
+    assert_eq!(run(klamm().args(["topics", "list", "-F", &file])).succeeded(), "t\n");
+    assert_eq!(run(klamm().args(["topics", "list"]).env("KLAMM_CLIENT_CONFIG", &file)).succeeded(), "t\n");
     world.node.shutdown().await.unwrap();
 }
 

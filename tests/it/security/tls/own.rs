@@ -6,10 +6,10 @@ use std::path::Path;
 use std::{fs, io};
 
 use crate::support::nodes::Nodes;
-use crate::support::{Serving, klamm, run};
+use crate::support::{Server, klamm, run};
 
-fn serve_tls(dir: &Path, more: &[&str]) -> Serving {
-    Serving::at(dir, &[&["--tls"], more].concat())
+fn serve_tls(dir: &Path, more: &[&str]) -> Server {
+    Server::at(dir, &[&["--tls"], more].concat())
 }
 
 /// The files that are about TLS: what is in them, and who may read them.
@@ -45,7 +45,7 @@ fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
     );
     for name in ["client.properties", "librdkafka.properties"] {
         let file = dir.join(name).display().to_string();
-        run(klamm().args(["topics", "create", &name[..4], "-F", &file])).well();
+        run(klamm().args(["topics", "create", &name[..4], "-F", &file])).succeeded();
         assert_eq!(run(klamm().args(["topics", "describe", &name[..4], "-F", &file])).code, Some(0));
     }
     let mode = fs::metadata(&dir).unwrap().permissions().mode() & 0o777;
@@ -75,7 +75,7 @@ fn the_files_have_a_certificate_where_the_listener_asks_for_one() {
     // Files that are there get it, too.
     let broker = serve_tls(&dir, &[&listen[..], &["--set", "ssl.client.auth=required"]].concat());
     for name in ["client.properties", "librdkafka.properties"] {
-        run(klamm().args(["topics", "list", "-F"]).arg(dir.join(name))).well();
+        run(klamm().args(["topics", "list", "-F"]).arg(dir.join(name))).succeeded();
     }
     assert_eq!(files(&dir).unwrap()["client.pem"].1, 0o600);
     broker.stop();
@@ -100,7 +100,7 @@ fn a_listener_for_other_machines_without_tls_or_login_is_said_at_the_start() {
     let folder = tempfile::tempdir().unwrap();
     let tls = serve_tls(&folder.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
     assert!(!tls.contains("neither TLS nor authentication"), "{tls}");
-    let said = Serving::at(&folder.path().join("plain"), &["--listen", "0.0.0.0:0"]).stop();
+    let said = Server::at(&folder.path().join("plain"), &["--listen", "0.0.0.0:0"]).stop();
     assert!(said.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor authentication"), "{said}");
 }
 
@@ -110,16 +110,16 @@ fn three_nodes_speak_tls_on_every_connection() {
     let tls = format!("--tls={}", folder.path().display());
     let mut nodes = Nodes::start_with(&[&tls]);
     let file = folder.path().join("client.properties").display().to_string();
-    nodes.done(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
+    nodes.output_of(&["topics", "create", "t", "-p", "3", "-r", "3", "-F", &file], "");
     let input: String = (0..1000).map(|n| format!("{n}\n")).collect();
-    nodes.done(&["produce", "t", "-F", &file], &input);
+    nodes.output_of(&["produce", "t", "-F", &file], &input);
     // Who leads, and who decides, may be the one that is gone.
     nodes.kill(0);
-    nodes.done(&["produce", "t", "-F", &file], "last\n");
-    let read = nodes.done(&["consume", "t", "-e", "-F", &file], "");
+    nodes.output_of(&["produce", "t", "-F", &file], "last\n");
+    let read = nodes.output_of(&["consume", "t", "-e", "-F", &file], "");
     assert_eq!(read.lines().count(), 1001);
     nodes.start_all();
-    nodes.done(&["verify", "-F", &file], "");
+    nodes.output_of(&["verify", "-F", &file], "");
     // The controllers admit nobody who has no certificate of the authority.
     let controller = format!("127.0.0.1:{}", nodes.controllers[1]);
     let refused = run(klamm().args(["cluster", "nodes", "--timeout", "1s", "-F", &file, "-b", &controller]));

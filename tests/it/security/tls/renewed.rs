@@ -91,7 +91,7 @@ async fn alter(client: &mut Client, name: &str, value: &str) -> (&'static str, S
         ..Default::default()
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    let answer = client.ask_latest(&request).await.responses.remove(0);
+    let answer = client.call_latest(&request).await.responses.remove(0);
     (name_of(answer.error_code), answer.error_message.map(|words| words.to_string()).unwrap_or_default())
 }
 

@@ -11,7 +11,7 @@ use klamm_record::{BatchBuilder, Compression};
 
 use crate::storage::moves::{arrived, here_and_there, move_to};
 use crate::support::in_process::{Client, TestBroker, batch, name_of, now_ms};
-use crate::support::{Serving, eventually, eventually_blocking, klamm, run};
+use crate::support::{Server, eventually, eventually_blocking, klamm, run};
 
 /// Cleans whatever is dirty, as soon as it is.
 const EAGER: [(&str, &str); 2] =
@@ -57,7 +57,7 @@ async fn set(client: &mut Client, topic: &str, name: &str, value: &str) {
         ..alter::AlterConfigsResource::default()
     };
     let request = alter::IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
 }
 
 #[tokio::test]
@@ -136,7 +136,7 @@ async fn a_topic_that_is_deleted_while_it_is_cleaned_costs_nobody_else_anything(
     }
     let state = DeleteTopicState { name: Some(Str::from("gone")), ..Default::default() };
     let request = DeleteTopicsRequest { topics: vec![state], timeout_ms: 5_000, ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
     client.create_topic("gone", 1, &SMALL).await;
     for name in ["gone", "stays"] {
         fill(&mut client, name, 10).await;
@@ -164,29 +164,29 @@ fn active_base(folder: &Path) -> i64 {
 
 #[test]
 fn commands_read_a_log_with_holes() {
-    let serving = Serving::start(&["--set", "log.cleaner.backoff.ms=1"]);
+    let serving = Server::start(&["--set", "log.cleaner.backoff.ms=1"]);
     let create = ["topics", "create", "t", "--config", "cleanup.policy=compact"];
     let settings = ["--config", "internal.segment.bytes=500", "--config", "min.cleanable.dirty.ratio=0.001"];
-    serving.ask(&[&create[..], &settings[..]].concat()).well();
+    serving.run(&[&create[..], &settings[..]].concat()).succeeded();
     let lines: String = (0..300).map(|number| format!("key-{}:{number}\n", number % 10)).collect();
     let file = serving.dir().join("lines");
     std::fs::write(&file, lines).unwrap();
     for _ in 0..2 {
         let arguments = ["produce", "t", "-K", ":", "-X", "batch.size=1", file.to_str().unwrap()];
-        serving.ask(&arguments).well();
+        serving.run(&arguments).succeeded();
     }
     // Up to the active segment: nothing is left that a round between two reads would clean.
     eventually_blocking("the log is cleaned", || {
         cleaned_up_to(serving.dir(), "t") == Some(active_base(&serving.dir().join("t-0")))
     });
-    let read = serving.ask(&["consume", "t", "-e", "-f", "%o %k %s\n"]).well();
+    let read = serving.run(&["consume", "t", "-e", "-f", "%o %k %s\n"]).succeeded();
     assert!(read.ends_with("599 key-9 299\n"), "{read}");
-    let middle = serving.ask(&["consume", "t", "-o", "3", "-c", "1", "-f", "%o\n"]).well();
+    let middle = serving.run(&["consume", "t", "-o", "3", "-c", "1", "-f", "%o\n"]).succeeded();
     assert_eq!(middle.trim(), read.split(' ').next().unwrap(), "the first there is behind the hole");
-    let from_directory = serving.read(&["consume", "t", "-e", "-f", "%o %k %s\n"]).well();
+    let from_directory = serving.read(&["consume", "t", "-e", "-f", "%o %k %s\n"]).succeeded();
     assert_eq!(from_directory, read);
     let dump = serving.dir().join("t-0");
-    let dumped = run(klamm().arg("dump-segment").arg(&dump)).well();
+    let dumped = run(klamm().arg("dump-segment").arg(&dump)).succeeded();
     assert!(dumped.contains("baseOffset: 599"), "{dumped}");
 }
 

@@ -32,7 +32,11 @@ fn a_torn_tail_after_a_clean_stop_is_damage_and_the_next_writer_cuts_it_off() {
     }
     let described = on(dir.path(), "topics describe t --json", "");
     assert!(described.code == Some(3) && described.out.contains(r#""end_offset":78"#), "{described:?}");
-    assert_eq!(on(dir.path(), "consume t -o 20:30", "").well(), committed(20..30), "it was not asked for");
+    assert_eq!(
+        on(dir.path(), "consume t -o 20:30", "").succeeded(),
+        committed(20..30),
+        "it was not asked for"
+    );
     let written = on(dir.path(), "produce t", "new\n");
     assert!(written.code == Some(0) && written.err.contains("offsets 78 to 79 are missing"), "{written:?}");
     assert_eq!(rescue(dir.path()), (committed(START..78) + "new\n", true));
@@ -45,7 +49,7 @@ fn a_torn_tail_is_a_warning_after_a_crash_and_nothing_beside_a_writer() {
     Fault::Cut.apply(&dir.path().join(segment(3, "log")), 0);
     let read = on(dir.path(), "consume t -e", "");
     assert!(read.err.starts_with("warning: ") && read.err.contains("after an unclean shutdown"), "{read:?}");
-    assert_eq!(read.well(), committed(START..78));
+    assert_eq!(read.succeeded(), committed(START..78));
     let _writer = RealDisk::new().lock(&dir.path().join(".lock")).unwrap();
     assert_eq!(rescue(dir.path()), (committed(START..78), true));
 }
@@ -73,15 +77,15 @@ fn a_group_hears_of_a_gap_until_it_has_passed_it() {
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
     let read = on(dir.path(), "consume t -e -g g", "");
     assert_eq!((read.code, read.out), (Some(3), committed((COMMITTED..20).chain(40..80))));
-    on(dir.path(), "produce t", "new\n").well();
-    assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "new\n");
+    on(dir.path(), "produce t", "new\n").succeeded();
+    assert_eq!(on(dir.path(), "consume t -e -g g", "").succeeded(), "new\n");
 }
 
 #[test]
 fn gaps_of_a_compacted_topic_are_no_damage_where_the_cleaner_has_been_and_no_index_is_left() {
     let dir = sound();
     on(dir.path(), "configs set topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000", "")
-        .well();
+        .succeeded();
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("the segment is missing"));
     Fault::Missing.apply(&dir.path().join(segment(1, "timeindex")), 0);

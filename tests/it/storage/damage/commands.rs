@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::fixture::{files_of, on};
-use crate::support::{Process, Said, Serving, klamm};
+use crate::support::{CommandOutput, Process, Server, klamm};
 
 /// What a command does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Command {
     }
 
     /// Runs it. What `pipe` copies counts as its output; what may differ between copies of a directory does not.
-    pub fn run(self, dir: &Path) -> Said {
+    pub fn run(self, dir: &Path) -> CommandOutput {
         let mut said = match self.kind {
             Kind::Serve => serve(&[dir]),
             _ => on(dir, self.line, "new\n"),
@@ -116,11 +116,11 @@ fn stable(value: Value) -> Value {
 
 /// Serves directories to a consumer of `t` and then to a producer. The output is the consumer's, the exit code the
 /// broker's or else the producer's, and stderr has the consumer's failure and the broker's warnings.
-pub fn serve(dirs: &[&Path]) -> Said {
+pub fn serve(dirs: &[&Path]) -> CommandOutput {
     let mut command = klamm();
     command.args(["serve", "--listen", "127.0.0.1:0", "--set", "log.retention.ms=-1"]);
     dirs.iter().for_each(|dir| _ = command.arg("-d").arg(dir));
-    let mut broker = Serving::launch(&mut command);
+    let mut broker = Server::launch(&mut command);
     if !broker.becomes_ready() {
         return broker.wait();
     }
@@ -132,7 +132,7 @@ pub fn serve(dirs: &[&Path]) -> Said {
     let served = broker.stop_with(Signal::SIGTERM);
     let warnings = served.err.lines().filter(|line| line.contains("WARN") || line.contains("ERROR"));
     let err = warnings.chain(read.err.lines()).chain(written.err.lines()).collect::<Vec<_>>().join("\n");
-    Said { code: read.code.and(served.code).and(written.code), err, ..read }
+    CommandOutput { code: read.code.and(served.code).and(written.code), err, ..read }
 }
 
 /// What a command is held against.
@@ -141,7 +141,7 @@ pub struct Expected<'a> {
     pub out: &'a str,
     /// What `consume` prints of the sound directory, and what it did with the damaged one.
     pub records: &'a str,
-    pub consumed: &'a Said,
+    pub consumed: &'a CommandOutput,
     /// A crash may have done this: a warning is enough.
     pub is_crash: bool,
 }

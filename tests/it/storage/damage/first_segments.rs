@@ -20,9 +20,9 @@ fn remove_first(dir: &Path, count: i64, extensions: &[&str]) -> Files {
 
 /// Appends `new` to `t` twice.
 fn run_writers(dir: &Path) {
-    on(dir, "produce out", "x\n").well();
+    on(dir, "produce out", "x\n").succeeded();
     fs::remove_file(dir.join(CLEAN_MARK)).unwrap();
-    on(dir, "produce t", "new\n").well();
+    on(dir, "produce t", "new\n").succeeded();
     assert_eq!(serve(&[dir]).code, Some(0));
 }
 
@@ -49,7 +49,7 @@ fn the_loss_outlasts_writers_and_the_files_make_the_log_whole_again() {
             run_writers(dir.path());
             assert_reported(dir.path(), START, count * 20);
             write_files(dir.path(), &removed);
-            on(dir.path(), "verify DIR", "").well();
+            on(dir.path(), "verify DIR", "").succeeded();
             let whole = committed(START..80) + "new\nnew\n";
             assert_eq!(rescue(dir.path()), (whole.clone(), true), "{count} {extensions:?} {is_killed}");
             let served = serve(&[dir.path()]);
@@ -61,16 +61,16 @@ fn the_loss_outlasts_writers_and_the_files_make_the_log_whole_again() {
 #[test]
 fn the_loss_outlasts_writers_in_a_log_that_was_never_trimmed() {
     let dir = tempfile::tempdir().unwrap();
-    on(dir.path(), "topics create t --config segment.ms=1 --config retention.ms=-1", "").well();
+    on(dir.path(), "topics create t --config segment.ms=1 --config retention.ms=-1", "").succeeded();
     for timestamp in [1_000, 2_000, 3_000] {
         on(dir.path(), "produce t --json", &format!(r#"{{"value":"a","timestamp":{timestamp}}}{}"#, '\n'))
-            .well();
+            .succeeded();
     }
     let removed = remove_first(dir.path(), 1, ALL_FILES);
     run_writers(dir.path());
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offset 0 is missing"));
     write_files(dir.path(), &removed);
-    on(dir.path(), "verify DIR", "").well();
+    on(dir.path(), "verify DIR", "").succeeded();
     assert_eq!(rescue(dir.path()), ("a\na\na\nnew\nnew\n".to_owned(), true));
 }
 
@@ -85,9 +85,9 @@ fn a_repair_or_a_trim_past_the_loss_ends_the_reports() {
         remove_first(dir.path(), 2, &["log"]);
         run_writers(dir.path());
         on(dir.path(), line, "");
-        on(dir.path(), "produce out", "x\n").well();
+        on(dir.path(), "produce out", "x\n").succeeded();
         assert_eq!(rescue(dir.path()), (committed(first..80) + "new\nnew\n", true), "{line}");
-        on(dir.path(), "verify DIR", "").well();
+        on(dir.path(), "verify DIR", "").succeeded();
     }
 }
 

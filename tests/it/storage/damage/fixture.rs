@@ -11,7 +11,7 @@ use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, RealDisk};
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicPartition};
 use tempfile::TempDir;
 
-use crate::support::{Process, Said, klamm};
+use crate::support::{CommandOutput, Process, klamm};
 
 pub const CLEAN_MARK: &str = ".kafka_cleanshutdown";
 /// Topic `t` has four segments of so many offsets. A record's value is its offset.
@@ -27,7 +27,7 @@ pub type Files = BTreeMap<PathBuf, Vec<u8>>;
 
 static SOUND: LazyLock<Files> = LazyLock::new(|| {
     let dir = tempfile::tempdir().unwrap();
-    let done = |line: &str| on(dir.path(), line, "").well();
+    let done = |line: &str| on(dir.path(), line, "").succeeded();
     done("topics create t --config retention.ms=-1 --config index.interval.bytes=100");
     done("topics create out");
     done(
@@ -128,7 +128,7 @@ pub fn write_files(dir: &Path, files: &Files) {
 }
 
 /// Runs a line on a directory, which stands where the line has `DIR`, or else behind `-d`.
-pub fn on(dir: &Path, line: &str, input: &str) -> Said {
+pub fn on(dir: &Path, line: &str, input: &str) -> CommandOutput {
     start(dir, line, input).finish()
 }
 

@@ -5,7 +5,7 @@ use super::fixture::{on, start};
 #[test]
 fn a_reader_follows_the_name_of_its_topic() {
     let dir = tempfile::tempdir().unwrap();
-    let done = |line: &str, input: &str| on(dir.path(), line, input).well();
+    let done = |line: &str, input: &str| on(dir.path(), line, input).succeeded();
     done("produce n", "a\nb\n");
     let follower = start(dir.path(), "consume n", "");
     assert_eq!([follower.line(), follower.line()], ["a", "b"]);

@@ -23,13 +23,13 @@ fn empty_folder(folder: &Path) {
 fn a_group_reads_what_is_written_after_a_lost_tail() {
     for is_repaired in [false, true] {
         let dir = sound();
-        on(dir.path(), "consume t -e -g g", "").well();
+        on(dir.path(), "consume t -e -g g", "").succeeded();
         Fault::Cut.apply(&dir.path().join(segment(3, "log")), 0);
         if is_repaired {
-            on(dir.path(), "verify --repair DIR", "").well();
+            on(dir.path(), "verify --repair DIR", "").succeeded();
         }
-        on(dir.path(), "produce t", "a\nb\nc\n").well();
-        assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "a\nb\nc\n");
+        on(dir.path(), "produce t", "a\nb\nc\n").succeeded();
+        assert_eq!(on(dir.path(), "consume t -e -g g", "").succeeded(), "a\nb\nc\n");
         let all = committed(START..78) + "a\nb\nc\n";
         assert_eq!(rescue(dir.path()), (all.clone(), true));
         assert_eq!(serve(&[dir.path()]).out, all);
@@ -39,19 +39,19 @@ fn a_group_reads_what_is_written_after_a_lost_tail() {
 #[test]
 fn a_log_whose_only_batch_is_torn_is_whole_after_the_next_write() {
     let dir = tempfile::tempdir().unwrap();
-    on(dir.path(), "produce t", "a\nb\nc\n").well();
+    on(dir.path(), "produce t", "a\nb\nc\n").succeeded();
     Fault::Cut.apply(&dir.path().join("t-0/00000000000000000000.log"), 0);
     let written = on(dir.path(), "produce t", "new\n");
     assert!(written.code == Some(0) && written.err.contains("offsets 0 to 2 are missing"), "{written:?}");
-    assert_eq!(on(dir.path(), "consume t -e -f %o:%s", "").well(), "3:new");
-    on(dir.path(), "verify DIR", "").well();
+    assert_eq!(on(dir.path(), "consume t -e -f %o:%s", "").succeeded(), "3:new");
+    on(dir.path(), "verify DIR", "").succeeded();
 }
 
 #[test]
 fn a_lost_tail_stays_visible_and_holds_up_no_consumer() {
     let dir = sound();
     Fault::Missing.apply(&dir.path().join(segment(3, "log")), 0);
-    on(dir.path(), "produce out", "x\n").well();
+    on(dir.path(), "produce out", "x\n").succeeded();
     let read = on(dir.path(), "consume t -e", "");
     assert!(read.failed(3).contains("offsets 60 to 79 are missing"));
     assert_eq!(on(dir.path(), "verify DIR", "").code, Some(3));
@@ -61,7 +61,7 @@ fn a_lost_tail_stays_visible_and_holds_up_no_consumer() {
     }
     let served = serve(&[dir.path()]);
     assert_eq!((served.code, served.out), (Some(0), committed(START..60)));
-    on(dir.path(), "verify --repair DIR", "").well();
+    on(dir.path(), "verify --repair DIR", "").succeeded();
     assert_eq!(rescue(dir.path()), (committed(START..60) + "new\n", true));
 }
 
@@ -72,10 +72,10 @@ fn a_repair_accepts_the_loss_of_any_segment() {
         fault.apply(&dir.path().join(segment(number, "log")), 0);
         let said = on(dir.path(), "verify --repair DIR", "");
         assert!(said.code == Some(0) && said.out.contains("are lost"), "{number} {fault:?}: {said:?}");
-        on(dir.path(), "produce t", "new\n").well();
+        on(dir.path(), "produce t", "new\n").succeeded();
         let left = committed((START..80).filter(|offset| offset / 20 != number));
         assert_eq!(rescue(dir.path()), (left + "new\n", true), "{number} {fault:?}");
-        assert_eq!(on(dir.path(), "consume t -e -o 80", "").well(), "new\n");
+        assert_eq!(on(dir.path(), "consume t -e -o 80", "").succeeded(), "new\n");
     }
 }
 
@@ -85,9 +85,9 @@ fn a_repair_makes_an_emptied_folder_usable() {
         let dir = sound();
         prepare(dir.path());
         empty_folder(&dir.path().join("t-0"));
-        on(dir.path(), "verify --repair DIR", "").well();
-        on(dir.path(), "produce t", "new\n").well();
-        assert_eq!(on(dir.path(), "consume t -e -g g", "").well(), "new\n");
+        on(dir.path(), "verify --repair DIR", "").succeeded();
+        on(dir.path(), "produce t", "new\n").succeeded();
+        assert_eq!(on(dir.path(), "consume t -e -g g", "").succeeded(), "new\n");
     }
 }
 
@@ -98,10 +98,10 @@ fn a_changed_byte_in_a_sealed_segment_costs_no_later_segment_after_a_crash() {
     // In the records of the segment's second batch.
     Fault::Flipped.apply(&dir.path().join(segment(1, "log")), 150 * 8);
     assert!(on(dir.path(), "consume t -e -g g", "").failed(1).contains("offsets 22 to 23 are unreadable"));
-    on(dir.path(), "produce t", "new\n").well();
+    on(dir.path(), "produce t", "new\n").succeeded();
     let intact = committed((START..22).chain(24..80)) + "new\n";
     assert_eq!(rescue(dir.path()), (intact.clone(), false));
-    on(dir.path(), "verify --repair DIR", "").well();
+    on(dir.path(), "verify --repair DIR", "").succeeded();
     assert_eq!(rescue(dir.path()), (intact, true));
 }
 

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use super::commands::serve;
 use super::fixture::{CLEAN_MARK, FIRST_MS, Files, files_of, on, write_files};
-use crate::support::Said;
+use crate::support::CommandOutput;
 
 const MARKER_BYTES: usize = 78;
 const MARKER_TYPE_AT: usize = 69;
@@ -34,10 +34,10 @@ struct History {
 impl History {
     fn new(script: &'static str, version: i16) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        on(dir.path(), "topics create t --config retention.ms=-1", "").well();
+        on(dir.path(), "topics create t --config retention.ms=-1", "").succeeded();
         write_log(&dir.path().join("t-0"), script, version);
         fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
-        on(dir.path(), "topics create other", "").well();
+        on(dir.path(), "topics create other", "").succeeded();
         let files = files_of(dir.path());
         let mut batches = Vec::new();
         for (name, bytes) in files.iter().filter(|(name, _)| name.starts_with("t-0") && is(name, "log")) {
@@ -81,8 +81,8 @@ impl History {
         assert_eq!(repaired.code, Some(if named.is_empty() { 0 } else { 3 }), "{case}: {repaired:?}");
         let verified = on(dir, "verify DIR", "");
         assert_eq!(verified.code, Some(0), "{case}: {repaired:?} {verified:?}");
-        on(dir, "produce t", "new\n").well();
-        let read = on(dir, "consume t -e", "").well();
+        on(dir, "produce t", "new\n").succeeded();
+        let read = on(dir, "consume t -e", "").succeeded();
         assert!(!read.contains('a') && read.ends_with("new\n"), "{case}: {read} {repaired:?}");
         for offset in self.visible().filter(|offset| !lost.contains(offset)) {
             let is_shown = read.lines().any(|line| line == format!("{}{offset}", self.words[offset]));
@@ -160,7 +160,7 @@ fn make_crashed(dir: &Path, recovery_point: usize) {
     fs::write(dir.join("recovery-point-offset-checkpoint"), format!("0\n1\nt 0 {recovery_point}\n")).unwrap();
 }
 
-fn run_writer(dir: &Path) -> Said {
+fn run_writer(dir: &Path) -> CommandOutput {
     let written = on(dir, "produce other", "x\n");
     assert_eq!(written.code, Some(0), "{written:?}");
     written
@@ -173,10 +173,10 @@ fn a_repair_restores_a_marker_with_any_byte_changed() {
         let (history, marker) = (&histories[at % 2], if at % 3 == 0 { 1 } else { 3 });
         let dir = history.damaged(marker, |bytes, batch| bytes[batch.start + at] ^= 1);
         remove_transaction_indexes(dir.path());
-        on(dir.path(), "verify --repair DIR", "").well();
+        on(dir.path(), "verify --repair DIR", "").succeeded();
         let log = &history.batches[0].0;
         assert!(fs::read(dir.path().join(log)).unwrap() == history.files[log], "byte {at}");
-        assert_eq!(on(dir.path(), "consume t -e", "").well(), history.committed(), "byte {at}");
+        assert_eq!(on(dir.path(), "consume t -e", "").succeeded(), history.committed(), "byte {at}");
     }
 }
 
@@ -188,8 +188,8 @@ fn an_abort_marker_that_reads_as_a_commit_is_restored_by_a_repair_and_by_recover
             let dir = history.damaged(3, |bytes, batch| bytes[batch.start + MARKER_TYPE_AT] = 1);
             remove_transaction_indexes(dir.path());
             make_crashed(dir.path(), recovery_point);
-            on(dir.path(), command, "").well();
-            assert_eq!(on(dir.path(), "consume t -e", "").well(), history.committed(), "{command}");
+            on(dir.path(), command, "").succeeded();
+            assert_eq!(on(dir.path(), "consume t -e", "").succeeded(), history.committed(), "{command}");
             assert_eq!(serve(&[dir.path()]).out, history.committed(), "{command}");
         }
     }
@@ -204,7 +204,7 @@ fn the_transaction_index_proves_an_abort_and_nothing_proves_a_destroyed_commit()
         assert_eq!(serve(&[dir.path()]).out, history.committed() + "new\n");
         let dir = history.zeroed(&(1..2));
         assert_eq!(history.check_repair(dir.path(), &(1..2), "commit"), BTreeSet::from([0]));
-        assert!(on(dir.path(), "consume t -e --uncommitted", "").well().starts_with("1c0\n"));
+        assert!(on(dir.path(), "consume t -e --uncommitted", "").succeeded().starts_with("1c0\n"));
     }
 }
 
@@ -220,8 +220,8 @@ fn a_transaction_that_provably_continues_after_a_loss_keeps_its_outcome() {
         let history = History::new(script, version);
         let lost = if script.starts_with('2') { 4..5 } else { 1..2 };
         let dir = history.zeroed(&lost);
-        on(dir.path(), "verify --repair DIR", "").well();
-        let read = on(dir.path(), "consume t -e", "").well();
+        on(dir.path(), "verify --repair DIR", "").succeeded();
+        let read = on(dir.path(), "consume t -e", "").succeeded();
         assert!(read.lines().any(|line| line == "1c0" || line == "1c3"), "{case}: {read}");
     }
 }
@@ -283,7 +283,7 @@ fn a_missing_segment_commits_nothing_on_a_broker_or_in_a_repair() {
             assert!(!served.out.contains('a') && served.out.starts_with("p0\n1c1\n"), "{case}: {served:?}");
             let named = history.check_repair(dir.path(), &lost, &case);
             let aborted = if lost.start == 9 { 7 } else { 13 };
-            let all = on(dir.path(), "consume t -e --uncommitted", "").well();
+            let all = on(dir.path(), "consume t -e --uncommitted", "").succeeded();
             assert!(all.contains(&format!("a{aborted}")), "{case}: {all}");
             assert!(extensions.len() == 1 || named.contains(&aborted), "{case}: {named:?}");
         }
@@ -295,9 +295,9 @@ fn recovery_completes_a_torn_marker() {
     for (script, shown) in [("1c 1C", "1c0\nnew\n"), ("1a 1A", "new\n")] {
         let dir = History::new(script, 2).damaged(1, |bytes, batch| bytes.truncate(batch.end - 12));
         remove_transaction_indexes(dir.path());
-        on(dir.path(), "produce t", "new\n").well();
-        assert_eq!(on(dir.path(), "consume t -e", "").well(), shown);
-        on(dir.path(), "verify DIR", "").well();
+        on(dir.path(), "produce t", "new\n").succeeded();
+        assert_eq!(on(dir.path(), "consume t -e", "").succeeded(), shown);
+        on(dir.path(), "verify DIR", "").succeeded();
         assert_eq!(serve(&[dir.path()]).out, shown);
     }
 }
@@ -313,8 +313,8 @@ fn a_truncation_after_a_crash_does_not_leave_an_ended_transaction_open() {
         let named = named_in(&run_writer(dir.path()).err);
         assert_eq!(named.contains(&2), !has_index);
         assert_eq!(serve(&[dir.path()]).out, "1c0\n");
-        assert_eq!(on(dir.path(), "consume t -e", "").well(), "1c0\nnew\n");
-        on(dir.path(), "verify DIR", "").well();
+        assert_eq!(on(dir.path(), "consume t -e", "").succeeded(), "1c0\nnew\n");
+        on(dir.path(), "verify DIR", "").succeeded();
     }
 }
 
@@ -331,10 +331,10 @@ fn records_are_moved_aside_if_the_lost_offsets_are_too_few_for_their_markers() {
 fn the_rule_holds_for_the_offsets_that_a_transaction_commits() {
     for is_destroyed in [false, true] {
         let dir = tempfile::tempdir().unwrap();
-        on(dir.path(), "topics create __consumer_offsets --config cleanup.policy=compact", "").well();
-        on(dir.path(), "topics create t out", "").well();
-        on(dir.path(), "produce t", "a\nb\n").well();
-        on(dir.path(), "pipe t out -e -g g -d DIR -- cat", "").well();
+        on(dir.path(), "topics create __consumer_offsets --config cleanup.policy=compact", "").succeeded();
+        on(dir.path(), "topics create t out", "").succeeded();
+        on(dir.path(), "produce t", "a\nb\n").succeeded();
+        on(dir.path(), "pipe t out -e -g g -d DIR -- cat", "").succeeded();
         let path = dir.path().join("__consumer_offsets-0/00000000000000000000.log");
         let mut bytes = fs::read(&path).unwrap();
         let sizes =
@@ -345,7 +345,7 @@ fn the_rule_holds_for_the_offsets_that_a_transaction_commits() {
         fs::write(&path, bytes).unwrap();
         let repaired = on(dir.path(), "verify --repair DIR", "");
         assert_eq!(repaired.code, Some(if is_destroyed { 3 } else { 0 }), "{repaired:?}");
-        let read = on(dir.path(), "consume t -e -g g", "").well();
+        let read = on(dir.path(), "consume t -e -g g", "").succeeded();
         assert_eq!(read, if is_destroyed { "a\nb\n" } else { "" });
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use super::commands::{CONSUME, Command, Expected, Kind, PRODUCE, READERS, WRITERS, judge, serve};
 use super::faults::{Fault, targets};
 use super::fixture::{CLEAN_MARK, Files, START, committed, files_of, on, sound, write_files};
-use crate::support::Said;
+use crate::support::CommandOutput;
 use crate::support::in_process::{TestBroker, batch};
 use crate::support::random::Random;
 
@@ -94,7 +94,7 @@ fn sound_outputs() -> BTreeMap<&'static str, String> {
         let is_quiet =
             said.err.is_empty() || command.kind == Kind::Change || command.line.starts_with("dump");
         assert!(is_quiet, "{}: {said:?}", command.line);
-        (command.line, said.well())
+        (command.line, said.succeeded())
     });
     outputs.collect()
 }
@@ -150,7 +150,7 @@ async fn two_disks() -> [Files; 2] {
 }
 
 #[track_caller]
-fn assert_told(said: &Said, what: &str) {
+fn assert_told(said: &CommandOutput, what: &str) {
     assert!(matches!(said.code, Some(1 | 3)) && !said.err.is_empty(), "{what}: {said:?}");
 }
 
@@ -171,7 +171,7 @@ async fn no_command_takes_one_disk_for_the_whole_node() {
             assert!(files_of(dir.path()) == files, "{what} changed files");
         }
         let here = (0..4).find(|partition| dir.path().join(format!("t-{partition}")).exists()).unwrap();
-        assert_eq!(on(dir.path(), &format!("consume t -e -p {here}"), "").well(), "old\n");
+        assert_eq!(on(dir.path(), &format!("consume t -e -p {here}"), "").succeeded(), "old\n");
     }
 }
 

@@ -27,7 +27,7 @@ async fn no_partition_is_placed_with_the_metadata_and_the_directory_is_not_descr
     let node = disks.start(&["a", "b"]).await.unwrap();
     let mut client = connect(&node);
     client.create_topic("t", 6, &[]).await;
-    let described = client.ask_latest(&DescribeLogDirsRequest { topics: None, ..Default::default() }).await;
+    let described = client.call_latest(&DescribeLogDirsRequest { topics: None, ..Default::default() }).await;
     let described: Vec<&str> = described.results.iter().map(|result| &*result.log_dir).collect();
     assert_eq!(described, [disks.shown("a"), disks.shown("b")]);
     node.shutdown().await.unwrap();

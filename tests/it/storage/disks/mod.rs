@@ -16,7 +16,7 @@ use tokio::net::UnixStream;
 
 use crate::storage::adoption::state_of;
 use crate::support::in_process::{Client, batch};
-use crate::support::{Serving, klamm};
+use crate::support::{Server, klamm};
 
 const METADATA: &str = "__cluster_metadata-0";
 const CLEAN_MARK: &str = ".kafka_cleanshutdown";
@@ -79,7 +79,7 @@ impl Disks {
     fn log_of_start(&self, arguments: &[&str]) -> String {
         let mut command = klamm();
         command.current_dir(self.root.path()).args(["serve", "--listen", "127.0.0.1:0"]).args(arguments);
-        Serving::of(&mut command).stop_with(Signal::SIGKILL).err
+        Server::of(&mut command).stop_with(Signal::SIGKILL).err
     }
 
     /// The records of each partition of `t`, read in a run of its own.

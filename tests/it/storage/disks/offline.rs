@@ -3,20 +3,20 @@
 use std::os::unix::fs::symlink;
 
 use super::Disks;
-use crate::support::{Process, Said, Serving, klamm, run, run_with_input};
+use crate::support::{CommandOutput, Process, Server, klamm, run, run_with_input};
 
 const OFFLINE: &str = "its log directory on broker 1 is offline or missing";
 
 /// A server without its second disk; the partition of `t` that it has, and the one that it lacks.
-async fn without_second_disk() -> (Serving, String, String) {
+async fn without_second_disk() -> (Server, String, String) {
     let disks = Disks::filled(&[".", "b"]).await;
     let absent = disks.names("b", "t-")[0][2..].to_owned();
     let here = disks.names(".", "t-")[0][2..].to_owned();
     disks.remove("b");
-    (Serving::on(disks.root, &[]), here, absent)
+    (Server::on(disks.root, &[]), here, absent)
 }
 
-fn produce(arguments: &[&str]) -> Said {
+fn produce(arguments: &[&str]) -> CommandOutput {
     run_with_input(klamm().args(["produce", "t"]).args(arguments), "x\n")
 }
 
@@ -24,7 +24,7 @@ fn produce(arguments: &[&str]) -> Said {
 async fn a_reader_prints_the_other_partitions_and_names_the_offline_one() {
     let (server, here, absent) = without_second_disk().await;
     for more in [&[][..], &["-o", "-1"]] {
-        let said = server.ask(&[&["consume", "t", "-e"], more].concat());
+        let said = server.run(&[&["consume", "t", "-e"], more].concat());
         assert_eq!(said.out, format!("{here}\n"));
         let said = said.failed(1);
         assert!(said.contains(&format!("t-{absent}: {OFFLINE}")), "{said}");
@@ -42,7 +42,7 @@ async fn a_writer_says_what_it_waits_for_and_ends_after_its_timeout() {
     let said = produce(&["-p", &absent, "-b", server.address(), "--timeout", "2s"]).failed(1);
     assert!(said.contains("waiting for a leader"), "{said}");
     assert!(said.contains(&format!("error: t-{absent}: {OFFLINE}")), "{said}");
-    produce(&["-p", &here, "-b", server.address()]).well();
+    produce(&["-p", &here, "-b", server.address()]).succeeded();
 }
 
 #[tokio::test]

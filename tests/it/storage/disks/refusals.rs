@@ -99,7 +99,7 @@ async fn producer_ids_that_the_metadata_has_lost_are_not_given_out_again() {
     let before = fs::read(disks.path(METADATA_SEGMENT)).unwrap();
     for line in ["first", "second"] {
         fs::write(disks.path("input"), line).unwrap();
-        run(klamm().args(["produce", "t", &disks.shown("input"), "-d", &disks.shown("a")])).well();
+        run(klamm().args(["produce", "t", &disks.shown("input"), "-d", &disks.shown("a")])).succeeded();
         as_if_killed(&disks);
         fs::write(disks.path(METADATA_SEGMENT), &before).unwrap();
     }
@@ -139,7 +139,7 @@ async fn the_folder_that_a_crash_has_left_of_a_deleted_topic_is_set_aside() {
     let mut client = connect(&node);
     let topics = vec![DeleteTopicState { name: Some("t".into()), ..DeleteTopicState::default() }];
     let request = DeleteTopicsRequest { topics, timeout_ms: 60_000, ..Default::default() };
-    assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+    assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
     client.create_topic("t", 1, &[]).await;
     write(&mut client, 0, "new").await;
     node.shutdown().await.unwrap();

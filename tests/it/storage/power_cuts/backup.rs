@@ -234,7 +234,7 @@ async fn check_served(disk: &Arc<FaultyDisk>, promised: &[BatchHeader]) -> anyho
         RunningNode::start(NodeOptions { disk: Arc::<FaultyDisk>::clone(disk), listens: false, ..options })
             .await?;
     let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
-    let producer_id = connect(&broker).ask(4, &request).await.producer_id;
+    let producer_id = connect(&broker).call(4, &request).await.producer_id;
     broker.shutdown().await?;
     let found: Vec<BatchHeader> = records(disk)?.into_values().flatten().collect();
     anyhow::ensure!(promised.iter().all(|header| found.contains(header)), "synced batches are missing");

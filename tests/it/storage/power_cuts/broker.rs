@@ -86,7 +86,7 @@ impl Told {
         self.note(Fact::Topic(name.to_owned(), None));
         let request =
             DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
-        assert_eq!(client.ask_latest(&request).await.responses[0].error_code, 0);
+        assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
         self.note(Fact::Topic(name.to_owned(), Some(false)));
     }
 
@@ -95,7 +95,7 @@ impl Told {
         let asked = DeleteRecordsPartition { partition_index: partition, offset, ..Default::default() };
         let asked = DeleteRecordsTopic { name: topic.into(), partitions: vec![asked], ..Default::default() };
         let request = DeleteRecordsRequest { topics: vec![asked], timeout_ms: 10_000, ..Default::default() };
-        let answer = client.ask_latest(&request).await;
+        let answer = client.call_latest(&request).await;
         assert_eq!(answer.topics[0].partitions[0].low_watermark, offset);
         self.note(Fact::Start(topic.to_owned(), partition, offset));
     }
@@ -165,7 +165,7 @@ pub async fn exists(client: &mut Client, topic: &str) -> bool {
         allow_auto_topic_creation: false,
         ..MetadataRequest::default()
     };
-    client.ask_latest(&request).await.topics[0].error_code == 0
+    client.call_latest(&request).await.topics[0].error_code == 0
 }
 
 /// The first offset that can be read.
@@ -175,7 +175,7 @@ async fn start_of(client: &mut Client, topic: &str, partition: i32) -> i64 {
         ListOffsetsPartition { partition_index: partition, timestamp: EARLIEST, ..Default::default() };
     let asked = ListOffsetsTopic { name: topic.into(), partitions: vec![asked], ..Default::default() };
     let request = ListOffsetsRequest { topics: vec![asked], ..Default::default() };
-    client.ask_latest(&request).await.topics[0].partitions[0].offset
+    client.call_latest(&request).await.topics[0].partitions[0].offset
 }
 
 /// A broker starts on what is left, and gives what was promised.

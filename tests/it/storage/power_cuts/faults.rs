@@ -79,7 +79,7 @@ async fn create(client: &mut Client) -> i16 {
     };
     let request =
         CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..CreateTopicsRequest::default() };
-    client.ask_latest(&request).await.topics[0].error_code
+    client.call_latest(&request).await.topics[0].error_code
 }
 
 /// Writes to two directories until one fails, and on. The error says what should not have been.
